@@ -8,18 +8,16 @@ import os
 import zlib
 from codecs import BOM_UTF8
 from collections import Counter
+from collections.abc import Iterator
 from io import BufferedIOBase
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, Self, TypeAlias
+from typing import Final, Self, TypeAlias
 
 import msgspec
 
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.util.files.kinds import BACKUP_PREFIX, GZIP_MAGIC, kind_of_bytes
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 FORMAT_VERSION: Final = 1
 MAX_HEADER_BYTES: Final = 4096
@@ -50,26 +48,19 @@ class BackupValue(msgspec.Struct, frozen=True, tag="value"):
 
 
 class BackupExecution(msgspec.Struct, frozen=True, tag="execution"):
-    """An execution in the history."""
-
     execution: Execution
 
 
 class BackupOutput(msgspec.Struct, frozen=True, tag="output"):
-    """A chunk of an execution's output."""
-
     chunk: OutputChunk
 
 
 class BackupStatistics(msgspec.Struct, frozen=True, tag="figures"):
-    """The statistics of a job."""
-
     figures: JobStatistics
 
 
 class BackupTrailer(msgspec.Struct, frozen=True, tag="end"):
-    """The last line: the number of lines of each kind, and the SHA-256 (hex) of all bytes before it. `figures` counts
-    the lines with statistics."""
+    """The last line: the number of lines of each kind (`figures` are statistics), and the SHA-256 of earlier lines."""
 
     values: int
     executions: int
@@ -129,9 +120,8 @@ class BackupWriter:
 
 
 def _build_trailer(counts: Counter[type], sha256: str) -> BackupTrailer:
-    return BackupTrailer(
-        *(counts[kind] for kind in (BackupValue, BackupExecution, BackupOutput, BackupStatistics)), sha256=sha256
-    )
+    kinds = (BackupValue, BackupExecution, BackupOutput, BackupStatistics)
+    return BackupTrailer(*(counts[kind] for kind in kinds), sha256=sha256)
 
 
 def read_backup(path: Path) -> Iterator[BackupLine]:
@@ -143,7 +133,7 @@ def read_backup(path: Path) -> Iterator[BackupLine]:
             content = gzip.GzipFile(fileobj=file) if head.startswith(GZIP_MAGIC) else file
             yield from _parse_lines(content, path, head)
     except EOFError:
-        raise _incomplete_error(path) from None
+        raise BackupError(f"{path} is incomplete: its end is missing; {_COPY_HINT}") from None
     except (gzip.BadGzipFile, zlib.error, msgspec.DecodeError, UnicodeDecodeError) as error:
         raise BackupError(f"{path} is damaged: {error}; {_COPY_HINT}") from error
     except OSError as error:
@@ -161,9 +151,8 @@ def _parse_lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Back
         line = _decode(data)
         match line:
             case BackupHeader(format=format_version) if format_version > FORMAT_VERSION:
-                raise BackupError(
-                    f"{path} was written by version {line.version}: restore it with that version or a later one"
-                )
+                fix = "restore it with that version or a later one"
+                raise BackupError(f"{path} was written by version {line.version}: {fix}")
             case BackupTrailer():
                 if line != _build_trailer(counts, checksum.hexdigest()):
                     raise BackupError(f"{path} is damaged: its checksum does not match; {_COPY_HINT}")
@@ -175,8 +164,4 @@ def _parse_lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Back
                 counts[type(line)] += 1
                 yield line
         data = file.readline()
-    raise _incomplete_error(path)
-
-
-def _incomplete_error(path: Path) -> BackupError:
-    return BackupError(f"{path} is incomplete: its end is missing; {_COPY_HINT}")
+    raise EOFError  # as gzip does for a compressed file whose end is missing

@@ -77,12 +77,11 @@ async def restore(
                 put = Put(put.key, encode(keys.zone.decode(put.value).pinned))
             phase = last if keys.split(put.key)[0] in last_kinds else first
             phase.append(put)
-    for part in split_into_commits(first, MAX_COMMIT_PARTS, _MAX_COMMIT_BYTES) + split_into_commits(
-        last, MAX_COMMIT_PARTS, _MAX_COMMIT_BYTES
-    ):
-        await store.commit([], part)
-        line_count += len(part)
-        progress(line_count)
+    for phase in (first, last):
+        for part in split_into_commits(phase, MAX_COMMIT_PARTS, _MAX_COMMIT_BYTES):
+            await store.commit([], part)
+            line_count += len(part)
+            progress(line_count)
     return line_count
 
 
@@ -93,9 +92,8 @@ def _belongs_in_history(value: BackupValue, history: History, keys: Keys) -> boo
 
 async def _write_audit_events(path: Path, history: History, keys: Keys) -> int:
     """Write the audit events to the history, and return their number."""
-    values = (
-        line for line in read_backup(path) if isinstance(line, BackupValue) and _belongs_in_history(line, history, keys)
-    )
+    all_values = (line for line in read_backup(path) if isinstance(line, BackupValue))
+    values = (line for line in all_values if _belongs_in_history(line, history, keys))
     events = ((keys.split(keys.root + line.key)[1], keys.audit_event.decode(line.value)) for line in values)
     line_count = 0
     while history.audit_log is not None and (batch := dict(islice(events, _RECORDS_PER_WRITE))):

@@ -7,10 +7,10 @@ would schedule or start again. A fire is a time at which a job is due, and a `gr
 from __future__ import annotations
 
 import uuid
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy import __version__
 from dkronpy.core.model.cluster_zone import ClusterZone
@@ -39,7 +39,7 @@ from dkronpy.storage.backup.file import (
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import OnBackup
 from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History
-from dkronpy.storage.store.contract import CompactedError, Delete, Put, Store, StoreEvent, list_all
+from dkronpy.storage.store.contract import CompactedError, Delete, Put, Store, list_all
 
 PAGE_ENTRIES = 1000
 UNLIMITED_PAGE_ENTRIES = 1 << 31
@@ -47,12 +47,14 @@ UNLIMITED_PAGE_ENTRIES = 1 << 31
 _RECORDS_PER_READ = 50
 _OUTPUT_BYTES_PER_LINE = 256_000
 
+_WriteLine = Callable[[BackupLine], None]
+
 
 async def take_backup(
     store: Store,
     history: History,
     keys: Keys,
-    write: Callable[[BackupLine], None],
+    write: _WriteLine,
     *,
     backend: str,
     now: TimeNs,
@@ -67,7 +69,7 @@ async def take_backup(
     for key, value in values.items():
         write(BackupValue(key, value))
     lines = len(values) + await _write_audit_events(history, keys, values, write)
-    snapshot = _BackupSnapshot.from_values(values, keys)
+    snapshot = _BackupSnapshot(values, keys)
     for start in range(0, len(snapshot.in_flight), _RECORDS_PER_READ):
         part = list(snapshot.in_flight)[start : start + _RECORDS_PER_READ]
         lines += await _write_outputs(history, part, write)
@@ -77,29 +79,20 @@ async def take_backup(
         kept = [execution for execution in part.executions if snapshot.includes(execution)]
         for execution in kept:
             write(BackupExecution(execution))
-        with_output = [
-            execution.key for execution in kept if execution.output_size and execution.key not in snapshot.in_flight
-        ]
+        with_output = [each.key for each in kept if each.output_size and each.key not in snapshot.in_flight]
         lines += len(kept) + await _write_outputs(history, with_output, write)
         progress(lines)
         cursor = part.cursor
     after = ""
     while statistics := await history.list_statistics(after=after, limit=_RECORDS_PER_READ):
-        aligned = [
-            job_statistics
-            for job_statistics in map(snapshot.align_statistics, statistics)
-            if job_statistics is not None
-        ]
-        for job_statistics in aligned:
-            write(BackupStatistics(job_statistics))
-        lines += len(aligned)
+        for aligned in filter(None, map(snapshot.align_statistics, statistics)):
+            write(BackupStatistics(aligned))
+            lines += 1
         progress(lines)
         after = statistics[-1].job
 
 
-async def _write_audit_events(
-    history: History, keys: Keys, values: Collection[str], write: Callable[[BackupLine], None]
-) -> int:
+async def _write_audit_events(history: History, keys: Keys, values: Collection[str], write: _WriteLine) -> int:
     """Write the audit events that have moved to the history as if they were still in the store."""
     lines = 0
     query = AuditQuery()
@@ -112,15 +105,14 @@ async def _write_audit_events(
     return lines
 
 
-async def _write_outputs(history: History, keys: Sequence[ExecutionKey], write: Callable[[BackupLine], None]) -> int:
+async def _write_outputs(history: History, keys: Sequence[ExecutionKey], write: _WriteLine) -> int:
     tails = await history.read_tails(keys, tail=_OUTPUT_BYTES_PER_LINE) if keys else {}
     lines = 0
     for key, tail in tails.items():
         offset = 0
         while offset < tail.start:
-            part = await history.read_output(
-                *key, offset=offset, limit=min(_OUTPUT_BYTES_PER_LINE, tail.start - offset)
-            )
+            limit = min(_OUTPUT_BYTES_PER_LINE, tail.start - offset)
+            part = await history.read_output(*key, offset=offset, limit=limit)
             if not part.data or part.start >= tail.start:
                 break
             write(BackupOutput(OutputChunk(*key, part.start, part.data)))
@@ -135,17 +127,12 @@ async def _write_outputs(history: History, keys: Sequence[ExecutionKey], write: 
 async def _read_store(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:
     """Return the values that belong in a backup, by key without the keyspace, and their revision."""
     while True:
-        try:
+        with suppress(CompactedError):  # listing took longer than the store keeps changes: start again
             stored, revision = await _read_consistent(store, keys, page)
             break
-        except CompactedError:  # listing took longer than the store keeps changes: start again
-            continue
     omitted = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is OnBackup.OMITTED}
-    kept = (
-        key
-        for key in sorted(stored)
-        if key not in (keys.backup_marker, keys.moved_marker) and keys.split(key)[0] not in omitted
-    )
+    markers = (keys.backup_marker, keys.moved_marker)
+    kept = (key for key in sorted(stored) if key not in markers and keys.split(key)[0] not in omitted)
     return {key.removeprefix(keys.root): stored[key] for key in kept}, revision
 
 
@@ -159,21 +146,18 @@ async def _read_consistent(store: Store, keys: Keys, page: int) -> tuple[dict[st
     marker = uuid.uuid4().hex.encode()
     await store.commit([], [Put(keys.backup_marker, marker)])
     try:
-        return stored, await _apply_until_marker(
-            store.watch(keys.root, first.revision), stored, keys.backup_marker, marker
-        )
+        return stored, await _apply_until_marker(store, keys, first.revision, stored, marker)
     finally:
         await store.commit([], [Delete(keys.backup_marker)])
 
 
-async def _apply_until_marker(
-    changes: AsyncIterator[Sequence[StoreEvent]], stored: dict[str, bytes], key: str, marker: bytes
-) -> int:
-    """Apply changes to `stored` until `key` is set to `marker`, and return the revision of that change."""
+async def _apply_until_marker(store: Store, keys: Keys, revision: int, stored: dict[str, bytes], marker: bytes) -> int:
+    """Apply the changes after `revision` to `stored` until the backup's `marker` is set, and return its revision."""
+    changes = store.watch(keys.root, revision)
     try:
         async for events in changes:
             for event in events:
-                if event.key == key and event.value == marker:
+                if event.key == keys.backup_marker and event.value == marker:
                     return event.revision
                 if event.value is None:
                     stored.pop(event.key, None)
@@ -185,51 +169,39 @@ async def _apply_until_marker(
             await changes.aclose()
 
 
-@dataclass(frozen=True, slots=True)
 class _BackupSnapshot:
     """Decides which executions of the history belong to a state of the store."""
 
-    cursor: Cursor
-    """The record of how far the leader had decided the fires."""
-    jobs: Mapping[str, Job]
-    states: Mapping[str, JobState]
-    in_flight: Mapping[ExecutionKey, Execution]
-    backfills: Mapping[str, Backfill]
-    groups: frozenset[tuple[str, int]]
-    """The runs that are in flight or requested. A restored cluster decides their further attempts again."""
-    zone: ClusterZone | None
-
-    @classmethod
-    def from_values(cls, values: Mapping[str, bytes], keys: Keys) -> _BackupSnapshot:
-        cursor = Cursor(1 << 63)
-        zone = None
-        jobs: dict[str, Job] = {}
-        states: dict[str, JobState] = {}
-        in_flight: dict[ExecutionKey, Execution] = {}
-        backfills: dict[str, Backfill] = {}
-        groups: set[tuple[str, int]] = set()
+    def __init__(self, values: Mapping[str, bytes], keys: Keys) -> None:
+        self.cursor = Cursor(1 << 63)
+        """The record of how far the leader had decided the fires."""
+        self.zone: ClusterZone | None = None
+        self.jobs: dict[str, Job] = {}
+        self.states: dict[str, JobState] = {}
+        self.in_flight: dict[ExecutionKey, Execution] = {}
+        self.backfills: dict[str, Backfill] = {}
+        self.groups: set[tuple[str, int]] = set()
+        """The runs that are in flight or requested. A restored cluster decides their further attempts again."""
         for key, value in values.items():
             kind, name, rest = keys.split(keys.root + key)
             match kind:
                 case "cursor":
-                    cursor = keys.cursor.decode(value)
+                    self.cursor = keys.cursor.decode(value)
                 case "timezone":
-                    zone = keys.zone.decode(value)
+                    self.zone = keys.zone.decode(value)
                 case "jobs":
-                    jobs[name] = keys.job.decode(value)
+                    self.jobs[name] = keys.job.decode(value)
                 case "states":
-                    states[name] = keys.state.decode(value)
+                    self.states[name] = keys.state.decode(value)
                 case "backfills":
-                    backfills[name] = keys.backfill.decode(value)
+                    self.backfills[name] = keys.backfill.decode(value)
                 case "triggers":
-                    groups.add((name, int(rest)))
+                    self.groups.add((name, int(rest)))
                 case "runs":
-                    record = keys.run.decode(value)
-                    groups.add((name, int(rest)))
-                    in_flight |= {execution.key: execution for execution in record.unpack()}
+                    self.groups.add((name, int(rest)))
+                    self.in_flight |= {execution.key: execution for execution in keys.run.decode(value).unpack()}
                 case _:
                     continue
-        return cls(cursor, jobs, states, in_flight, backfills, frozenset(groups), zone)
 
     def includes(self, execution: Execution) -> bool:
         """Return whether the execution belongs in the backup, because a restored cluster will not repeat it."""
@@ -243,23 +215,18 @@ class _BackupSnapshot:
             return not self._is_backfill_pending(execution)
         return execution.trigger is not Trigger.SCHEDULE or not self._is_undecided(execution.job, fire)
 
-    def align_statistics(self, job_statistics: JobStatistics) -> JobStatistics | None:
+    def align_statistics(self, stored: JobStatistics) -> JobStatistics | None:
         """Return a job's statistics in a form that a restored cluster can continue, or None if the store's counters
         were reset in between. Counters that are ahead of the store are set back. The distributions of durations and
         delays keep the extra runs, because those runs did happen."""
-        state = self.states.get(job_statistics.job)
-        if state is None or state.figures.origin != job_statistics.figures.origin:
+        state = self.states.get(stored.job)
+        if state is None or state.figures.origin != stored.figures.origin:
             return None
-        if job_statistics.figures.version <= state.figures.version:
-            return job_statistics
-        statistics = msgspec.structs.replace(state.figures, recent=b"")
-        return msgspec.structs.replace(
-            job_statistics,
-            success=state.success_count,
-            failed=state.error_count,
-            figures=statistics,
-            last=last_finished_execution(state),
-        )
+        if stored.figures.version <= state.figures.version:
+            return stored
+        figures = replace(state.figures, recent=b"")
+        last = last_finished_execution(state)
+        return replace(stored, success=state.success_count, failed=state.error_count, figures=figures, last=last)
 
     def _is_backfill_pending(self, execution: Execution) -> bool:
         """Return whether a backfill still has to start this fire."""

@@ -50,9 +50,8 @@ def plan_cascade(
                 if any(other != name and other in existing for other in names):
                     has_shared_record = True
                 else:
-                    result.orphans.append(
-                        Orphan(Guard(kind.key(id), record.revision), *rule.audit_values(id, record.value))
-                    )
+                    guard = Guard(kind.key(id), record.revision)
+                    result.orphans.append(Orphan(guard, *rule.audit_values(id, record.value)))
     if has_shared_record:
         # If a record's last two owners are deleted at once, each deletion would leave the record to the other owner.
         # Rewriting the marker makes one of the two commits conflict and look again.

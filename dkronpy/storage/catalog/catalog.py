@@ -8,7 +8,6 @@ import functools
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.catalog.writers.accounts import RoleWriter, TokenWriter, WebSessionWriter
@@ -26,7 +25,7 @@ from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writers.requests import BackfillWriter, LeaderRequestWriter, LinkWriter
 from dkronpy.storage.catalog.writers.secrets import EncryptedRecords, JobSecretWriter, SecretCipher
 from dkronpy.storage.catalog.writers.users import UserWriter
-from dkronpy.storage.catalog.writing import WriteHooks
+from dkronpy.storage.catalog.writing import Now, WriteHooks
 from dkronpy.storage.history.contract import History
 from dkronpy.storage.store.contract import Store, StoreError
 from dkronpy.util.periodic import run_periodically
@@ -34,7 +33,7 @@ from dkronpy.util.tasks import start_critical_task
 
 _KEY_CHECK_INTERVAL_SECONDS: Final = 10.0
 _USAGE_FLUSH_INTERVAL_SECONDS: Final = 5.0
-_IDEMPOTENCY_PRUNE_INTERVAL_SECONDS: Final = 600.0
+_PRUNE_INTERVAL_SECONDS: Final = 600.0
 
 
 class Catalog:
@@ -48,7 +47,7 @@ class Catalog:
         store: Store,
         mirror: Mirror,
         history: History,
-        now: Callable[[], TimeNs],
+        now: Now,
         cipher: SecretCipher,
         archive: Archive | None = None,
         hooks: Sequence[WriteHooks] = (),
@@ -81,8 +80,7 @@ class Catalog:
         self.pings = PingWriter(store, mirror, now, self.external_runs)
         self.executors = ExecutorDescriptionWriter(store, mirror, now)
         self.encrypted_writers: list[EncryptedRecords[Any]] = [self.secrets]
-        """The writers of secrets that users enter. Features add their writers, so that key rotation reaches them
-        all."""
+        """The writers of secrets that users enter. Features add their own, so that key rotation reaches them."""
 
     async def run(self, is_leader: Callable[[], bool]) -> None:
         """Do the writes that no request waits for, until the task is cancelled."""
@@ -99,7 +97,7 @@ class Catalog:
                 start_critical_task(group, flushing, subject)
             warning = "can't delete old idempotency keys yet"
             pruning = repeat(
-                self.idempotency_records.prune, _IDEMPOTENCY_PRUNE_INTERVAL_SECONDS, only_if=is_leader, warning=warning
+                self.idempotency_records.prune, _PRUNE_INTERVAL_SECONDS, only_if=is_leader, warning=warning
             )
             start_critical_task(group, pruning, "the deletion of old idempotency keys")
             start_critical_task(group, self._follow_key_rotation(is_leader), "the encryption with the newest key")

@@ -16,9 +16,8 @@ def find_blocking_ancestors(mirror: Mirror, job: Job) -> frozenset[str]:
     """Return the failing ancestors that keep a job from running."""
     if not mirror.outages or not job.parents:
         return frozenset()
-    return find_broken_ancestors(
-        job, partial(get_job_definition, mirror), lambda name: blocking_problem(state_of(mirror, name))
-    )
+    get_job = partial(get_job_definition, mirror)
+    return find_broken_ancestors(job, get_job, lambda name: blocking_problem(state_of(mirror, name)))
 
 
 def get_job_definition(mirror: Mirror, name: str) -> Job | None:
@@ -28,7 +27,7 @@ def get_job_definition(mirror: Mirror, name: str) -> Job | None:
 
 def descendants(mirror: Mirror, name: str) -> list[str]:
     """Return the job's dependents, their dependents and so on, the nearest first."""
-    # `ancestors` follows whatever edges it is given, so it can also search downwards.
+    # `find_ancestors` follows whatever edges it is given, so it can also search downwards.
     return find_ancestors(name, lambda job: sorted(mirror.dependents.get(job, ())))
 
 

@@ -31,12 +31,9 @@ def find_job(mirror: Mirror, name: str) -> Versioned[Job] | None:
     if exact is not None or (same_hash_id := mirror.hash_ids.get(name)) is None:
         return exact
     converted_name = to_job_name(name)
-    candidates = {
-        job
-        for job in same_hash_id
-        if is_numbered_variant(job, converted_name)
-        and (converted_name != name or mirror.jobs[job].value.hash is HashMethod.DSARI)
-    }
+    candidates = {job for job in same_hash_id if is_numbered_variant(job, converted_name)}
+    if converted_name == name:
+        candidates = {job for job in candidates if mirror.jobs[job].value.hash is HashMethod.DSARI}
     if converted_name in candidates:
         return mirror.jobs[converted_name]
     return mirror.jobs[next(iter(candidates))] if len(candidates) == 1 else None
@@ -51,9 +48,9 @@ def resolve_job_name(mirror: Mirror, name: str) -> str:
 def renamed_job_hint(mirror: Mirror, name: str, can_see: Callable[[str], bool]) -> str:
     """Return a hint with an imported job's new name, or an empty string if the user can't see such a job."""
     new_name = resolve_job_name(mirror, name)
-    return (
-        f"the job {name!r} is called {new_name!r} here: use that name" if new_name != name and can_see(new_name) else ""
-    )
+    if new_name == name or not can_see(new_name):
+        return ""
+    return f"the job {name!r} is called {new_name!r} here: use that name"
 
 
 # ---- Distinguishes the runs of a deleted job from those of a new job with the same name.
@@ -124,7 +121,7 @@ class DeletedJobs:
 
 
 def ancestors_of(mirror: Mirror, job: Job) -> list[Job]:
-    """Return the job's ancestors that exist. Raises LoopError."""
+    """Return the job's ancestors that exist. Raises DependencyLoopError."""
     if not job.parents:
         return []
     jobs = mirror.jobs

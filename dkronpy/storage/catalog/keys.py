@@ -76,15 +76,14 @@ class Keys:
         self.kinds: dict[str, AnyKind] = {}
         """The kinds by the first part of their keys, in the order in which a `Mirror` loads them."""
         add = self._add
+        outlives_job = replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT)
+        not_backed_up = replace(LOCAL_LIFE_CYCLE, backup=OnBackup.OMITTED)
 
         # Jobs are not PROTECTED as a kind. That depends on the job, because a job from a directory can be read again.
-        job_life_cycle = replace(
-            SHARED_LIFE_CYCLE, backup=OnBackup.RESTORED_LAST, job=OnDelete.REFUSED, channel=OnDelete.REFUSED
-        )
-        self.job = add(NamedKind("jobs", Job, job_life_cycle))
-        self.edit = add(
-            NumberedKind("edits", Edit, replace(LOCAL_JOB_LIFE_CYCLE, channel=OnDelete.KEPT), mirrored=False)
-        )
+        blocks_deletion = replace(SHARED_LIFE_CYCLE, job=OnDelete.REFUSED, channel=OnDelete.REFUSED)
+        self.job = add(NamedKind("jobs", Job, replace(blocks_deletion, backup=OnBackup.RESTORED_LAST)))
+        edit_life_cycle = replace(LOCAL_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)
+        self.edit = add(NumberedKind("edits", Edit, edit_life_cycle, mirrored=False))
         self.state = add(NamedKind("states", JobState, replace(SHARED_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)))
         self.run = add(NumberedKind("runs", RunRecord, LOCAL_JOB_LIFE_CYCLE))
         # A standby only copies the run requests that are planned for a later time.
@@ -100,40 +99,30 @@ class Keys:
         calendar_life_cycle = replace(CONFIG_LIFE_CYCLE, job=OnDelete.KEPT)
         self.calendar = add(NamedKind("calendars", CalendarRecord, calendar_life_cycle, correct_times=correct_calendar))
         self.concurrency_group = add(QuotedKind("groups", ConcurrencyGroup, SHARED_LIFE_CYCLE))
-        self.cursor = add(
-            SingletonKind("cursor", Cursor, replace(LOCAL_LIFE_CYCLE, backup=OnBackup.RESTORED_LAST, job=OnDelete.KEPT))
-        )
+        self.cursor = add(SingletonKind("cursor", Cursor, replace(outlives_job, backup=OnBackup.RESTORED_LAST)))
         self.pause = add(SingletonKind("pause", Pause, SHARED_LIFE_CYCLE, correct_times=correct_pause))
         self.settings = add(SingletonKind("settings", ClusterSettings, CONFIG_LIFE_CYCLE))
         self.zone = add(SingletonKind("timezone", ClusterZone, SHARED_LIFE_CYCLE))
         self.secret = add(NamedKind("secrets", SecretRecord, replace(CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY)))
 
         self.drain = add(QuotedKind("drains", Drain, LOCAL_LIFE_CYCLE))
-        self.node_limits = add(QuotedKind("limits", NodeLimits, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT)))
+        self.node_limits = add(QuotedKind("limits", NodeLimits, outlives_job))
         self.executor = add(NamedKind("executors", PluginDescription, LOCAL_LIFE_CYCLE))
 
         self.link_secret = add(SingletonKind("linkkey", LinkSecret, SHARED_LIFE_CYCLE))
         # Backups omit sessions, because a restore could revive a session that has been ended since.
-        self.session = add(NamedKind("sessions", WebSession, replace(LOCAL_LIFE_CYCLE, backup=OnBackup.OMITTED)))
+        self.session = add(NamedKind("sessions", WebSession, not_backed_up))
         self.user = add(NamedKind("people", UserRecord, LOCAL_LIFE_CYCLE))
-        role_life_cycle = replace(
-            CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.KEPT
-        )
-        self.role = add(NamedKind("roles", Role, role_life_cycle))
+        role_life_cycle = replace(CONFIG_LIFE_CYCLE, job=OnDelete.KEPT, channel=OnDelete.KEPT)
+        self.role = add(NamedKind("roles", Role, replace(role_life_cycle, standby=OnStandby.TWO_WAY)))
         self.token = add(NamedKind("tokens", TokenRecord, replace(LOCAL_LIFE_CYCLE, growth=OnJoin.PROTECTED)))
-        self.idempotency_record = add(
-            LabelledKind("receipts", IdempotencyRecord, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT), mirrored=False)
-        )
-        self.audit_event = add(
-            NamedKind("activity", AuditEvent, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT, channel=OnDelete.KEPT))
-        )
+        self.idempotency_record = add(LabelledKind("receipts", IdempotencyRecord, outlives_job, mirrored=False))
+        self.audit_event = add(NamedKind("activity", AuditEvent, replace(outlives_job, channel=OnDelete.KEPT)))
 
         for kind in extra_kinds:
             add(kind)
 
-        self.lease = add(
-            SingletonKind("lease", Lease, replace(LOCAL_LIFE_CYCLE, backup=OnBackup.OMITTED), mirrored=False)
-        )
+        self.lease = add(SingletonKind("lease", Lease, not_backed_up, mirrored=False))
         # A mirror loads the epoch last, so that it notices a store that was emptied while it loaded.
         self.epoch = add(SingletonKind("leader/epoch", Epoch, LOCAL_LIFE_CYCLE))
 

@@ -68,9 +68,8 @@ class OnDelete(enum.Enum):
 
 @dataclass(frozen=True)
 class DeletedWithLast:
-    """A rule that deletes a record when the last job or channel that it refers to is deleted. `names(record)` returns
-    these jobs or channels. `audit_values(id, record)` returns the kind, the name and the old values for the audit
-    event."""
+    """A rule that deletes a record together with the last job or channel that it refers to. `names(record)` returns
+    these jobs or channels. `audit_values(id, record)` returns the kind, name and old values for the audit event."""
 
     names: Callable[[Any], Sequence[str]]
     audit_values: Callable[[str, Any], tuple[ObjectKind, str, FieldValues]]

@@ -60,8 +60,7 @@ class Versioned(msgspec.Struct, Generic[Record], frozen=True, gc=False):
 
 class RecordChange(msgspec.Struct, frozen=True):
     """A change of a record. `kind`, `name` and `key` are the three parts of the record's key, such as "triggers", a job
-    name and a run id. Parts that the key lacks are empty. `old` and `new` are the values, or None if the record is
-    absent."""
+    name and a run id. Missing parts are empty. `old` and `new` are the values, or None for an absent record."""
 
     kind: str
     name: str
@@ -81,9 +80,8 @@ def _decode_record(kind: RecordKind[Any, Record], key: str, value: bytes) -> Rec
     try:
         return kind.decode(value)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ForeignValueError(
-            f"{key} in the store is not dkronpy's ({error}): if a Dkron 1 keeps its keys there, choose another keyspace"
-        ) from error
+        fix = "if a Dkron 1 keeps its keys there, choose another keyspace"
+        raise ForeignValueError(f"{key} in the store is not dkronpy's ({error}): {fix}") from error
 
 
 class Mirror:
@@ -92,9 +90,7 @@ class Mirror:
     def __init__(self, store: Store, keys: Keys) -> None:
         self._store = store
         self.keys = keys
-        self._tables: dict[str, dict[Any, Versioned[Any]]] = {
-            kind.name: {} for kind in keys.kinds.values() if kind.mirrored
-        }
+        self._tables = {kind.name: dict[Any, Versioned[Any]]() for kind in keys.kinds.values() if kind.mirrored}
         self.jobs = self.table(keys.job)
         self.states = self.table(keys.state)
         self.run_records = self.table(keys.run)
@@ -246,8 +242,7 @@ class Mirror:
 
     def renumber(self, revision_of: Callable[[str], int], revision: int) -> None:
         """Adopt new revisions after the store has moved to a copy that, at `revision`, has exactly this mirror's
-        records. `revision_of` returns a key's revision in the copy. Nothing is read again, and listeners miss
-        nothing."""
+        records. `revision_of` returns a key's revision in the copy. There is no reload, so listeners miss nothing."""
         for name, table in self._tables.items():
             key = self.keys.kinds[name].key
             for id, record in table.items():
@@ -282,8 +277,7 @@ class Mirror:
                 self.healthy = False
 
     async def _follow(self) -> None:
-        """Apply the watch's events, and restart the watch after `renumber`. Raises CompactedError or
-        StoreUnavailableError."""
+        """Apply the watch's events, and restart it after `renumber`. Raises CompactedError or StoreUnavailableError."""
         epoch = self.keys.epoch()
         while True:
             self._renumbered = False
@@ -315,12 +309,8 @@ class Mirror:
                 raise StoreUnavailableError(EMPTY_STORE_MESSAGE)
             self._detect_rollback(entries_by_key)
             self.reload_count += 1
-            gone = [
-                key
-                for name, table in self._tables.items()
-                for key in map(self.keys.kinds[name].key, table)
-                if key not in entries_by_key
-            ]
+            mirrored = (self.keys.kinds[name].key(id) for name, table in self._tables.items() for id in table)
+            gone = [key for key in mirrored if key not in entries_by_key]
             self._apply([*(StoreEvent(key, None, first_revision or 0) for key in gone), *events])
         else:  # The mirror has no readers yet. Other tasks get turns, so that the process can still be stopped.
             for start in range(0, len(events), _RECORDS_PER_LOAD_STEP):
@@ -337,9 +327,8 @@ class Mirror:
         if self.cursor is None:
             return
         keys = self.keys
-        current: dict[str, rollback.RecoverableRecord] = {
-            keys.run(*id): run.value for id, run in self.run_records.items()
-        }
+        current: dict[str, rollback.RecoverableRecord] = {}
+        current |= {keys.run(*id): run.value for id, run in self.run_records.items()}
         current |= {keys.trigger(*id): trigger.value for id, trigger in self.triggers.items()}
         for name, backfill in self.backfills.items():
             state = entries.get(keys.state(name))
@@ -355,9 +344,7 @@ class Mirror:
         self.rollback = lost or self.rollback
 
     def _apply(self, events: Sequence[StoreEvent]) -> None:
-        changes: list[RecordChange] = []
-        for event in events:
-            changes += self._apply_event(event)
+        changes = [change for event in events for change in self._apply_event(event)]
         if events:
             self.revision = max(self.revision, events[-1].revision)
             self.last_change = time.time_ns()

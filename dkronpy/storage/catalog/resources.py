@@ -14,7 +14,6 @@ from dkronpy.core.model.references import Reference, find_references, unknown_ch
 from dkronpy.util.plain_text import MAX_LISTED_NAMES
 
 _MAX_WARNINGS: Final = 20
-_NO_ADDRESS_MESSAGE: Final = "notify names the owner, but owner_email is empty: set it"
 _NO_MAIL_MESSAGE: Final = (
     "there is no mail server, so messages for the owner go to the default channels, if there are any: "
     "dkron channel set NAME --mail ADDRESS --host HOST adds a server"
@@ -35,7 +34,7 @@ class ClusterResources:
         name = reference.name
         match reference.kind:
             case "address":
-                return _NO_ADDRESS_MESSAGE
+                return "notify names the owner, but owner_email is empty: set it"
             case "calendar":
                 return "" if name in self.calendars else f"there is no calendar {name!r}: dkron calendar set creates it"
             case "channel":

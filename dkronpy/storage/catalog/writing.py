@@ -54,9 +54,8 @@ class NotExternalError(JobError):
     """An external run was reported for a job that the cluster's own nodes run."""
 
     def __init__(self, name: str, executor: str) -> None:
-        super().__init__(
-            "executor", f"job {name!r} has the executor {executor!r}: only runs of external jobs can be reported"
-        )
+        message = f"job {name!r} has the executor {executor!r}: only runs of external jobs can be reported"
+        super().__init__("executor", message)
 
 
 class CannotStartError(JobError):
@@ -65,14 +64,12 @@ class CannotStartError(JobError):
 
 def check_startable(job: Job) -> None:
     """Raise CannotStartError for an external job, or for a shadow job, which only records when it would have run."""
-    name = job.name
     if job.is_external:
-        raise CannotStartError(
-            "executor", f"job {name!r} has the executor external: it runs elsewhere, so start it there"
-        )
+        fix = "it runs elsewhere, so start it there"
+        raise CannotStartError("executor", f"job {job.name!r} has the executor external: {fix}")
     if job.shadow:
-        fix = f"move it here from its old scheduler (dkron take {name}), or set shadow to false"
-        raise CannotStartError("shadow", f"job {name!r} is a shadow, which starts nothing: {fix}")
+        fix = f"move it here from its old scheduler (dkron take {job.name}), or set shadow to false"
+        raise CannotStartError("shadow", f"job {job.name!r} is a shadow, which starts nothing: {fix}")
 
 
 class WrongSchedulerError(JobError):
@@ -130,6 +127,8 @@ def is_owned_by_directory(record: Job | ConcurrencyGroup, source: str, take: boo
 Id = TypeVar("Id")
 Record = TypeVar("Record")
 New = TypeVar("New")
+Now: TypeAlias = Callable[[], TimeNs]
+"""A function that returns the time that the servers agree on."""
 CommitFunction: TypeAlias = Callable[[Sequence[Guard], Sequence[Operation]], Awaitable[int | None]]
 
 REQUEST_ORIGIN: Final = ContextVar("origin", default="")
@@ -161,9 +160,7 @@ class WriteHooks:
 class Writer:
     """The base of the classes that write records. Their methods let the store's errors pass through."""
 
-    def __init__(
-        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], hooks: Sequence[WriteHooks] = ()
-    ) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Now, hooks: Sequence[WriteHooks] = ()) -> None:
         self._store = store
         self._mirror = mirror
         self._keys = mirror.keys
@@ -215,15 +212,12 @@ class Writer:
 
         async def commit(batch: Sequence[Orphan], *more: Operation) -> int | None:
             deletes = [Delete(orphan.guard.key) for orphan in batch]
-            audit_events = [
-                self._audit(by, AuditAction.DELETED, orphan.kind, orphan.name, old=orphan.values) for orphan in batch
-            ]
-            return await self._commit([*guards, *(orphan.guard for orphan in batch)], [*more, *deletes, *audit_events])
+            events = [self._audit(by, AuditAction.DELETED, kind, name, old=values) for _, kind, name, values in batch]
+            return await self._commit([*guards, *(orphan.guard for orphan in batch)], [*more, *deletes, *events])
 
         operations = [*operations, *cascade.operations]
-        room = (
-            MAX_COMMIT_PARTS - len(guards) - len(operations)
-        ) // 3  # a guard, a deletion and an audit event for each
+        # Each orphan needs a guard, a deletion and an audit event.
+        room = (MAX_COMMIT_PARTS - len(guards) - len(operations)) // 3
         orphans = cascade.orphans
         while len(orphans) > room:
             if await commit(orphans[:room]) is None:
@@ -310,23 +304,23 @@ class Writer:
         values in which `old` and `new` differ. For a job, it only names the `version`."""
         changes, truncated = diff_for_audit(old, new) if old or new else ((), False)
         detail = detail[:MAX_DETAIL_CHARS]
-        entry = AuditEvent(
-            self._now(), by, action, kind, name, run, detail, REQUEST_ORIGIN.get(), 1, changes, truncated, version
-        )
-        return Put(self._keys.audit_event(audit_id(entry)), encode(entry))
+        origin = REQUEST_ORIGIN.get()
+        event = AuditEvent(self._now(), by, action, kind, name, run, detail, origin, 1, changes, truncated, version)
+        return Put(self._keys.audit_event(audit_id(event)), encode(event))
+
+    def _audit_callback(
+        self, by: str, action: AuditAction, kind: ObjectKind, name: str = "", *, run: str = "", detail: str = ""
+    ) -> Callable[[object, object], Put]:
+        """Return the `audit` argument of `_update` for an event that doesn't depend on the record's values."""
+        return lambda _old, _new: self._audit(by, action, kind, name, run=run, detail=detail)
 
     def _put_revisions(self, revisions: Sequence[Job], by: str, restored: JobState | None = None) -> list[Put]:
         """Return the operations that record an edit for each of a job's revisions, and store the last revision as its
         definition. `restored` has the counters from a backup."""
-        keys = self._keys
         newest = revisions[-1]
-        return [
-            Put(keys.job(newest.name), encode(newest.storable)),
-            *(
-                Put(keys.edit(job.name, job.since), encode(Edit(job.since, by, job, restored).storable))
-                for job in revisions
-            ),
-        ]
+        edits = [Edit(job.since, by, job, restored) for job in revisions]
+        puts = [Put(self._keys.edit(newest.name, edit.since), encode(edit.storable)) for edit in edits]
+        return [Put(self._keys.job(newest.name), encode(newest.storable)), *puts]
 
     def _free_group(self, job: str, preferred: int) -> int:
         """Return the first run id from `preferred` on that no run and no run request of the job has."""
@@ -335,9 +329,9 @@ class Writer:
         return preferred
 
 
-def audit_id(entry: AuditEvent) -> str:
+def audit_id(event: AuditEvent) -> str:
     """Return a new id for an audit event. Ids sort by time."""
-    return f"{entry.at:020d}-{random.getrandbits(24):06x}"
+    return f"{event.at:020d}-{random.getrandbits(24):06x}"
 
 
 def guard_unchanged(key: str, read: Versioned[Record] | None) -> Guard:
@@ -386,15 +380,12 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
             hidden = () if old is None or new is None else self._hidden_changes(name, old, new)
             before, after = (None if record is None else self._content(record) for record in (old, new))
             action = AuditAction.CREATED if before is None else AuditAction.CHANGED
-            return self._audit(
-                by,
-                AuditAction.DELETED if after is None else action,
-                self._audited_as,
-                name,
-                detail=", ".join((*changed_fields(before, after), *hidden)),
-                old=None if old is None or before is None else self._audit_values(name, old),
-                new=None if after is None else self._audit_values(name, new),
-            )
+            if after is None:
+                action = AuditAction.DELETED
+            detail = ", ".join((*changed_fields(before, after), *hidden))
+            old_values = None if old is None or before is None else self._audit_values(name, old)
+            new_values = None if after is None else self._audit_values(name, new)
+            return self._audit(by, action, self._audited_as, name, detail=detail, old=old_values, new=new_values)
 
         return await self._update(self._kind, name, make, audit, commit)
 

@@ -16,17 +16,12 @@ from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.output import replace_output, store_chunks
-from dkronpy.storage.history.recording import (
-    merge_neighbours,
-    remove_executions,
-    write_executions,
-)
+from dkronpy.storage.history.recording import merge_neighbours, remove_executions, write_executions
 from dkronpy.storage.history.tables import Tables
 
 
 class WriteRuns(msgspec.Struct, frozen=True, tag="runs"):
-    """Implements `History.write`. `limits` has, for each job with chunks, the number of bytes to keep of each
-    output."""
+    """Implements `History.write`. `limits` has, for each job with chunks, how many bytes of an output to keep."""
 
     executions: Sequence[Execution]
     chunks: Sequence[OutputChunk]
@@ -101,10 +96,8 @@ class WriteStatistics(msgspec.Struct, frozen=True, tag="figures"):
     figures: Sequence[JobStatistics]
 
     async def apply(self, tables: Tables) -> None:
-        stored = {
-            record.job: record.figures.version
-            for record in await tables.get_statistics([new.job for new in self.figures])
-        }
+        records = await tables.get_statistics([new.job for new in self.figures])
+        stored = {record.job: record.figures.version for record in records}
         newer = [new for new in self.figures if new.job not in stored or stored[new.job] < new.figures.version]
         if newer:
             await tables.put_statistics(newer)

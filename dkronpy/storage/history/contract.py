@@ -29,8 +29,7 @@ from dkronpy.storage.history.text import Needle
 
 class AuditQuery(msgspec.Struct, frozen=True):
     """Selects the audit events for which every condition holds. An empty condition matches all events. `since`
-    (inclusive) and `before` (exclusive) limit the events' ids, which begin with the time in nanoseconds as 20
-    digits."""
+    (inclusive) and `before` (exclusive) limit the ids, which begin with the time in nanoseconds as 20 digits."""
 
     by: str = ""
     action: str = ""
@@ -104,9 +103,8 @@ def decode_cursor(text: str) -> PagePosition:
         data = b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
         return _decoder.decode(data)
     except (binascii.Error, ValueError, msgspec.MsgspecError) as error:
-        raise ValueError(
-            f"not a cursor of this list: {text[:80]!r}; use the cursor from the previous answer unchanged"
-        ) from error
+        fix = "use the cursor from the previous answer unchanged"
+        raise ValueError(f"not a cursor of this list: {text[:80]!r}; {fix}") from error
 
 
 # ---- The interface of every history. All writes are idempotent: after an error, the writer simply repeats them.
@@ -219,7 +217,8 @@ def keep_whole_output(job: str) -> int:
 
 SCAN_PAGE_EXECUTIONS: Final = 500
 """The number of executions to read at a time when no index helps and each execution must be examined."""
-NO_OVERRIDES: Final[Mapping[str, RetentionPolicy]] = MappingProxyType({})
+RetentionByJob = Mapping[str, RetentionPolicy]
+NO_OVERRIDES: Final[RetentionByJob] = MappingProxyType({})
 
 
 class History(ABC):
@@ -287,8 +286,7 @@ class History(ABC):
         self, query: ExecutionQuery, text: Needle, *, cursor: str | None = None
     ) -> ExecutionSlice:
         """Scan as many of the next executions as can be done quickly, and return the candidates whose output may
-        contain `text`. The cursor continues after the last scanned execution. Raises ValueError for an invalid
-        cursor."""
+        contain `text`. The cursor continues after the last scanned execution. An invalid cursor raises ValueError."""
         return await self.query(query, limit=SCAN_PAGE_EXECUTIONS, cursor=cursor)
 
     async def update_text_index(self) -> bool:
@@ -297,8 +295,7 @@ class History(ABC):
         return False
 
     @abstractmethod
-    async def count(self, query: ExecutionQuery) -> int:
-        """Return the number of executions that match."""
+    async def count(self, query: ExecutionQuery) -> int: ...
 
     @abstractmethod
     async def read_output(
@@ -320,9 +317,8 @@ class History(ABC):
 
     @abstractmethod
     async def daily_counts(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
-        """Return the counts of each of the last `days` UTC days up to `today` (YYYY-MM-DD), oldest first. Deleting
-        executions does not change the counts. With `jobs`, count only the executions of these jobs that the history
-        still has."""
+        """Return the counts of the last `days` UTC days up to `today` (YYYY-MM-DD), oldest first. Deleted executions
+        still count. With `jobs`, count only the executions of these jobs that the history still has."""
 
     @abstractmethod
     async def delete(self, job: str, *, until: TimeNs) -> int:
@@ -339,12 +335,7 @@ class History(ABC):
 
     @abstractmethod
     async def prune(
-        self,
-        retention: RetentionPolicy,
-        *,
-        overrides: Mapping[str, RetentionPolicy] = NO_OVERRIDES,
-        now: TimeNs,
-        batch: int = 1000,
+        self, retention: RetentionPolicy, *, overrides: RetentionByJob = NO_OVERRIDES, now: TimeNs, batch: int = 1000
     ) -> bool:
         """Delete one small batch of executions that are no longer kept, and return whether more may remain. `overrides`
         has the policies of jobs that set their own, and `retention` applies to all other jobs."""

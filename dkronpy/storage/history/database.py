@@ -5,15 +5,20 @@ from __future__ import annotations
 import asyncio
 from abc import abstractmethod
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from dkronpy.core.model.auth.audit import AuditEvent
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.changes import (
+    ApplyChange,
     DeleteRuns,
     DeleteStatistics,
+    HistoryChange,
     PruneAuditEvents,
     ReplaceOutput,
     RewriteFires,
@@ -33,27 +38,18 @@ from dkronpy.storage.history.contract import (
     HistoryError,
     HistoryRejectedError,
     OutputLimit,
+    RetentionByJob,
     RetentionPolicy,
     StoredOutput,
     decode_cursor,
     encode_position,
 )
 from dkronpy.storage.history.output import MAX_OUTPUT_LIMIT_BYTES, read_output, read_tails
-from dkronpy.storage.history.pruning import Pruner
+from dkronpy.storage.history.pruning import Pruner, TransactionRunner
 from dkronpy.storage.history.rules import count_by_day, newest_first, recent_dates, time_range_of_days
-from dkronpy.storage.history.tables import IndexProgress, T
+from dkronpy.storage.history.tables import IndexProgress, T, Tables, Work
 from dkronpy.storage.history.text import Needle
 from dkronpy.util.tasks import translate_spurious_cancel
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
-    from dkronpy.core.model.auth.audit import AuditEvent
-    from dkronpy.core.model.nodes.messages import ExecutionKey
-    from dkronpy.core.model.runs.statistics import JobStatistics
-    from dkronpy.storage.history.changes import ApplyChange, HistoryChange
-    from dkronpy.storage.history.pruning import TransactionRunner
-    from dkronpy.storage.history.tables import Tables, Work
 
 # ---- Runs the writes to a history one after another, and combines waiting writes.
 
@@ -117,19 +113,19 @@ class HistoryWriteQueue:
             await self._wake.wait()
             self._wake.clear()
             while self._waiting:
-                batch = [self._waiting.popleft()]
-                size = len(batch[0].executions) + len(batch[0].chunks)
-                while (
-                    batch[0].work is None
-                    and self._waiting
-                    and self._waiting[0].work is None
-                    and size < MAX_BATCH_RECORDS
-                ):
-                    batch.append(self._waiting.popleft())
-                    size += len(batch[-1].executions) + len(batch[-1].chunks)
-                await self._run_batch(batch)
+                await self._run_batch(self._take_batch())
             if self._worker is None:
                 return
+
+    def _take_batch(self) -> list[_QueuedWrite]:
+        if self._waiting[0].work is not None:
+            return [self._waiting.popleft()]
+        batch: list[_QueuedWrite] = []
+        size = 0
+        while self._waiting and self._waiting[0].work is None and size < MAX_BATCH_RECORDS:
+            batch.append(self._waiting.popleft())
+            size += len(batch[-1].executions) + len(batch[-1].chunks)
+        return batch
 
     async def _run_batch(self, batch: Sequence[_QueuedWrite]) -> None:
         """Do a batch of requests together, and pass on the result or the error."""
@@ -197,9 +193,9 @@ class DatabaseHistory(History):
     async def _write(self, work: Work[T]) -> T:
         """Do work in a transaction that no other write overlaps. Return its result once it is durable."""
 
-    @abstractmethod
     async def _submit_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        """Call `_record` in a transaction, perhaps together with other waiting writes."""
+        """Call `_record` in a transaction. A subclass may combine this with other waiting writes."""
+        await self._write(lambda tables: self._record(tables, executions, chunks))
 
     async def _record(self, tables: Tables, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         await self._build_write(executions, chunks).apply(tables)
@@ -239,9 +235,8 @@ class DatabaseHistory(History):
         return ExecutionSlice(tuple(candidates), None if last is None else encode_position(last))
 
     async def update_text_index(self) -> bool:
-        self._index_progress, more = await self._write(
-            lambda tables, done=self._index_progress: tables.update_text_index(done)
-        )
+        progress = self._index_progress
+        self._index_progress, more = await self._write(lambda tables: tables.update_text_index(progress))
         return more
 
     async def count(self, query: ExecutionQuery) -> int:
@@ -267,9 +262,8 @@ class DatabaseHistory(History):
         if jobs is not None:
             ends = await self._read(lambda tables: tables.count_ended(jobs, *time_range_of_days(dates))) if jobs else ()
             return count_by_day(dates, ends)
-        counts = {
-            count.date: count for count in await self._read(lambda tables: tables.daily_counts(dates[0], dates[-1]))
-        }
+        stored = await self._read(lambda tables: tables.daily_counts(dates[0], dates[-1]))
+        counts = {count.date: count for count in stored}
         return [counts.get(day) or DayCount(day, 0, 0) for day in dates]
 
     async def delete(self, job: str, *, until: TimeNs) -> int:
@@ -286,19 +280,12 @@ class DatabaseHistory(History):
         self._pruner.mark_changed([job])
 
     async def prune(
-        self,
-        retention: RetentionPolicy,
-        *,
-        overrides: Mapping[str, RetentionPolicy] = NO_OVERRIDES,
-        now: TimeNs,
-        batch: int = 1000,
+        self, retention: RetentionPolicy, *, overrides: RetentionByJob = NO_OVERRIDES, now: TimeNs, batch: int = 1000
     ) -> bool:
-        more = True
-        while more and batch > 0:
-            part = min(batch, _EXECUTIONS_PER_TRANSACTION)
-            more = await self._pruner.prune(retention, overrides, now, part)
-            batch -= part
-        return more
+        for remaining in range(batch, 0, -_EXECUTIONS_PER_TRANSACTION):
+            if not await self._pruner.prune(retention, overrides, now, min(remaining, _EXECUTIONS_PER_TRANSACTION)):
+                return False
+        return True
 
     async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         if statistics:

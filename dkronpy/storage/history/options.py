@@ -4,14 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from dkronpy.storage.history.contract import HistoryError, OutputLimit, keep_whole_output
-
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    from dkronpy.storage.store.contract import Store
+from dkronpy.storage.store.contract import Store
 
 PasswordSource = Callable[[], str | None]
 """A function that returns the password for a new connection, or None to use the URL as it is. Raises HistoryError."""
@@ -44,8 +40,6 @@ class HistoryOptions:
             text = self.password_file.read_text("utf-8")
         except (OSError, UnicodeDecodeError) as error:
             reason = error.strerror if isinstance(error, OSError) else "it is not text in UTF-8"
-            raise HistoryError(
-                f"history-password-file {self.password_file}: {reason}; the agent's user must be able to read the "
-                "database's password there"
-            ) from error
+            fix = "the agent's user must be able to read the database's password there"
+            raise HistoryError(f"history-password-file {self.password_file}: {reason}; {fix}") from error
         return text.removesuffix("\n").removesuffix("\r")

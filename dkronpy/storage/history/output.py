@@ -35,13 +35,11 @@ def remove_shift(output: StoredOutput) -> StoredOutput:
 
 
 def end_offset(segments: OutputSegments) -> int:
-    """Return the offset at which the last segment ends."""
     return segments[-1][0] + len(segments[-1][1]) if segments else 0
 
 
 def with_chunk(segments: OutputSegments, offset: int, data: bytes, limit: int) -> OutputSegments:
-    """Return `segments` with `data` added, cut to the last `limit` bytes. Bytes that are already stored don't
-    change."""
+    """Return `segments` with `data` added, cut to the last `limit` bytes. Stored bytes don't change."""
     if not data:
         return segments
     if not segments and len(data) <= limit:
@@ -81,8 +79,7 @@ _MAX_APPENDED_PIECE_BYTES = 16_384
 
 
 async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: OutputLimit) -> None:
-    """Add chunks. Bytes that are already stored stay as they are, and pieces before the last `limit(job)` bytes are
-    deleted."""
+    """Add chunks without changing stored bytes, and delete the pieces before the last `limit(job)` bytes."""
     outputs: dict[ExecutionKey, OutputSegments] = {}
     for chunk in chunks:
         key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
@@ -112,11 +109,8 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
                 new.append((key, start, kept_data))
             else:
                 end = start + len(kept_data)
-                stored = await tables.extents(key, start, end)
-                new += [
-                    (key, begin, kept_data[begin - start : stop - start])
-                    for begin, stop in _find_gaps(stored, start, end)
-                ]
+                gaps = _find_gaps(await tables.extents(key, start, end), start, end)
+                new += [(key, begin, kept_data[begin - start : stop - start]) for begin, stop in gaps]
         if kept_from > 0:
             trimmed[key] = kept_from
     if new:

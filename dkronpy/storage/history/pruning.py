@@ -5,17 +5,16 @@ from __future__ import annotations
 
 import asyncio
 import heapq
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping
+from collections.abc import Awaitable, Iterable
 from itertools import islice
-from typing import Any, Protocol
+from typing import Protocol
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import State
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.changes import ApplyChange, MergeFires, RemoveRuns
-from dkronpy.storage.history.contract import RetentionPolicy
+from dkronpy.storage.history.contract import RetentionByJob, RetentionPolicy
 from dkronpy.storage.history.rules import RAN_STATES, age_limits, count_limits
-from dkronpy.storage.history.tables import T, Tables, Work
+from dkronpy.storage.history.tables import States, T, Tables, Work
 
 
 class TransactionRunner(Protocol):
@@ -37,10 +36,9 @@ class Pruner:
         self._expires_at: dict[str, TimeNs] = {}
         self._expiry_heap: list[tuple[TimeNs, str]] = []
         """A heap of (time, job): when each job's next execution expires. Entries not in `_expires_at` are outdated."""
-        self._policy: tuple[RetentionPolicy, Mapping[str, RetentionPolicy]] | None = None
+        self._policy: tuple[RetentionPolicy, RetentionByJob] | None = None
         self._scan_position: str | None = ""
-        """The last job that the scan of all jobs has reached, or None when it is done. A new policy restarts the
-        scan."""
+        """The last job that the scan of all jobs has reached, or None at its end. A new policy restarts the scan."""
 
     def mark_changed(self, jobs: Iterable[str]) -> None:
         """Check `jobs` in the next call, because they have new executions."""
@@ -50,9 +48,7 @@ class Pruner:
         """Check every job again: any of them may have changed."""
         self._policy = None
 
-    async def prune(
-        self, retention: RetentionPolicy, overrides: Mapping[str, RetentionPolicy], now: TimeNs, batch: int
-    ) -> bool:
+    async def prune(self, retention: RetentionPolicy, overrides: RetentionByJob, now: TimeNs, batch: int) -> bool:
         """Do one batch of `History.prune`. Each deleted execution counts against `batch`, and each checked job counts
         at least once. Jobs that are checked concurrently may each use up the rest of the batch."""
         if self._policy != (retention, overrides):
@@ -100,18 +96,10 @@ class Pruner:
         budget = batch
         for age, states in age_limits(policy):
             if age is not None:
-                before = now - age
-                budget -= await self._delete(
-                    lambda tables, limit, states=states, before=before: tables.keys_ended_before(
-                        job, states, before, limit
-                    ),
-                    budget,
-                )
-        for count, counted_states, deleted_states in count_limits(policy):
-            group = await self._read(
-                lambda tables, states=counted_states, count=count: tables.nth_group(job, states, count)
-            )
-            budget -= await self._delete_until(job, group, deleted_states, budget)
+                budget -= await self._delete_ended_before(job, now - age, states, budget)
+        for count, counted, deleted in count_limits(policy):
+            group = await self._read(lambda tables, states=counted, count=count: tables.nth_group(job, states, count))
+            budget -= await self._delete_until(job, group, deleted, budget)
         if policy.size is not None:
             size = policy.size
             group = await self._read(lambda tables: tables.newest_group_over_size(job, size, policy.output))
@@ -122,16 +110,19 @@ class Pruner:
             await self._schedule_expiry(job, policy)
         return batch - budget
 
-    async def _delete_until(self, job: str, group: int | None, states: Collection[State], limit: int) -> int:
+    async def _delete_ended_before(self, job: str, before: TimeNs, states: States, limit: int) -> int:
+        return await self._delete(lambda tables: tables.keys_ended_before(job, states, before, limit), limit)
+
+    async def _delete_until(self, job: str, group: int | None, states: States, limit: int) -> int:
         if group is None:
             return 0
-        return await self._delete(lambda tables, limit: tables.oldest_keys(job, states, group, limit), limit)
+        return await self._delete(lambda tables: tables.oldest_keys(job, states, group, limit), limit)
 
-    async def _delete(self, find: Callable[[Tables, int], Coroutine[Any, Any, list[ExecutionKey]]], limit: int) -> int:
+    async def _delete(self, find: Work[list[ExecutionKey]], limit: int) -> int:
         """Delete the executions that `find` returns; return their number."""
         if limit <= 0:
             return 0
-        keys = await self._read(lambda tables: find(tables, limit))
+        keys = await self._read(find)
         if keys:
             await self._change(RemoveRuns(keys))
         return len(keys)

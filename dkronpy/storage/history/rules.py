@@ -6,20 +6,15 @@ skipped or missed have records too, and consecutive records of that kind can be 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from dkronpy.core.model.runs.execution import Execution, Obstacle, State
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, TimeNs
-from dkronpy.storage.history.contract import DayCount
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from dkronpy.storage.history.contract import ExecutionQuery, RetentionPolicy
+from dkronpy.storage.history.contract import DayCount, ExecutionQuery, RetentionPolicy
 
 NOT_RUN_STATES = tuple(state for state in State if not state.may_have_run)
 RAN_STATES = tuple(state for state in State if state.may_have_run)
@@ -93,8 +88,7 @@ def is_deleted_until(execution: Execution, until: TimeNs) -> bool:
 
 
 def day_contribution(execution: Execution) -> tuple[str, int, int] | None:
-    """Return the execution's contribution to its UTC day, as (YYYY-MM-DD, successes, failures), or None if it has
-    none."""
+    """Return what the execution adds to its UTC day, as (YYYY-MM-DD, successes, failures), or None."""
     state = execution.state
     if not (state.is_final and state.may_have_run) or execution.finished is None:
         return None
@@ -138,8 +132,7 @@ def covers(record: Execution, execution: Execution) -> bool:
 
 
 def merge_records(older: Execution, newer: Execution) -> Execution | None:
-    """Merge two neighbouring records of a job. Return None unless both are fires that did not run for the same
-    reason."""
+    """Merge two neighbouring records of a job if both are fires that did not run for the same reason."""
     if not _can_merge(older, newer):
         return None
     return Execution(
@@ -196,37 +189,38 @@ def select_for_deletion(records: Sequence[Execution], retention: RetentionPolicy
     records of one job, oldest first.
 
     Skipped and missed fires are only deleted by age. Beyond the count limit they are merged instead."""
-    expired: list[tuple[int, int]] = []
-    for index, record in enumerate(records):
+    expired: list[Execution] = []
+    kept: list[Execution] = []
+    for record in records:
         age = max_age(record, retention)
         end = end_time(record)
         if age is not None and end is not None and end < now - age:
-            expired.append((end, index))
-    to_delete = {index: None for _, index in sorted(expired)}
+            expired.append(record)
+        else:
+            kept.append(record)
+    to_delete = sorted(expired, key=lambda record: end_time(record) or 0)
+
+    def delete_up_to(group: int, states: Sequence[State]) -> None:
+        to_delete.extend(record for record in kept if record.state in states and record.group <= group)
+        kept[:] = [record for record in kept if record.state not in states or record.group > group]
+
     for count, counted_states, deleted_states in count_limits(retention):
-        groups = sorted(
-            {
-                record.group
-                for index, record in enumerate(records)
-                if index not in to_delete and record.state in counted_states
-            }
-        )
-        too_many = groups[: max(len(groups) - count, 0)]
-        if too_many:
-            to_delete |= _select_up_to(too_many[-1], deleted_states, records, to_delete)
+        groups = sorted({record.group for record in kept if record.state in counted_states}, reverse=True)
+        if len(groups) > count:
+            delete_up_to(groups[count], deleted_states)
     if retention.size is not None:
         sizes: Counter[int] = Counter()
-        for index, record in enumerate(records):
-            if index not in to_delete and record.output_size > 0:
+        for record in kept:
+            if record.output_size > 0:
                 sizes[record.group] += min(record.output_size, retention.output)
         total = 0
         for rank, group in enumerate(sorted(sizes, reverse=True)):
             total += sizes[group]
             # The newest run with output is always kept.
             if rank and total > retention.size:
-                to_delete |= _select_up_to(group, RAN_STATES, records, to_delete)
+                delete_up_to(group, RAN_STATES)
                 break
-    return [records[index] for index in to_delete]
+    return to_delete
 
 
 def count_limits(retention: RetentionPolicy) -> list[tuple[int, Sequence[State], Sequence[State]]]:
@@ -240,14 +234,3 @@ def age_limits(retention: RetentionPolicy) -> list[tuple[DurationNs | None, Sequ
     """Return the age limits as (limit, states to which it applies)."""
     failed_age = retention.age if retention.failed_age is None else retention.failed_age
     return [(retention.age, (*_NOT_FAILED_STATES, *NOT_RUN_STATES)), (failed_age, FAILED_STATES)]
-
-
-def _select_up_to(
-    group: int, states: Sequence[State], records: Sequence[Execution], to_delete: dict[int, None]
-) -> dict[int, None]:
-    """Return the indexes of the records in `states` up to `group` that are not yet in `to_delete`."""
-    return {
-        index: None
-        for index, record in enumerate(records)
-        if index not in to_delete and record.state in states and record.group <= group
-    }

@@ -27,12 +27,12 @@ SEARCH_TIMEOUT_SECONDS: Final = 0.6
 _BATCH_OUTPUT_BYTES: Final = 4_000_000
 _TAIL_BYTES: Final = 256_000
 """The last bytes of many outputs are read together. Only longer outputs need further reads."""
-_ASSUMED_UNFINISHED_OUTPUT_BYTES: Final = 20_000
+_ASSUMED_OUTPUT_BYTES: Final = 20_000
 _NO_DELETIONS: Final[Mapping[str, int]] = MappingProxyType({})
 
 
 class SearchCriteria(msgspec.Struct, frozen=True):
-    """Search conditions in addition to a `ExecutionQuery`. A condition that is empty or None matches all executions."""
+    """Search conditions in addition to an `ExecutionQuery`. An empty condition, or None, matches all executions."""
 
     exit_codes: frozenset[int] = frozenset()
     triggers: frozenset[str] = frozenset()
@@ -47,15 +47,16 @@ class SearchCriteria(msgspec.Struct, frozen=True):
 
     def matches(self, execution: Execution) -> bool:
         """Return whether all conditions except the text hold."""
-        return (
-            (not self.exit_codes or execution.exit_code in self.exit_codes)
-            and (not self.triggers or not self.triggers.isdisjoint((execution.trigger_type, execution.trigger.value)))
-            and (
-                self.min_start_delay is None
-                or ((delay := execution.start_delay) is not None and delay >= self.min_start_delay)
-            )
-            and ((until := self.deleted_until.get(execution.job)) is None or not is_deleted_until(execution, until))
-        )
+        if self.exit_codes and execution.exit_code not in self.exit_codes:
+            return False
+        if self.triggers and self.triggers.isdisjoint((execution.trigger_type, execution.trigger.value)):
+            return False
+        if self.min_start_delay is not None:
+            delay = execution.start_delay
+            if delay is None or delay < self.min_start_delay:
+                return False
+        until = self.deleted_until.get(execution.job)
+        return until is None or not is_deleted_until(execution, until)
 
     @property
     def needle(self) -> Needle:
@@ -108,9 +109,8 @@ async def filter_executions(
     history: History, executions: Sequence[Execution], criteria: SearchCriteria
 ) -> list[Execution]:
     """Return the executions that match, in the same order."""
-    return [
-        execution async for _, matching in _match_in_batches(history, executions, criteria) for execution in matching
-    ]
+    batches = _match_in_batches(history, executions, criteria)
+    return [execution async for _, matching in batches for execution in matching]
 
 
 async def _match_in_batches(
@@ -124,11 +124,8 @@ async def _match_in_batches(
         while stop < len(executions) and (stop == start or size < _BATCH_OUTPUT_BYTES):
             execution = executions[stop]
             if criteria.text and criteria.matches(execution):
-                size += (
-                    min(execution.output_size, _TAIL_BYTES)
-                    if execution.state.is_final
-                    else _ASSUMED_UNFINISHED_OUTPUT_BYTES
-                )
+                # The size of an output is only known once its execution has ended.
+                size += min(execution.output_size, _TAIL_BYTES) if execution.state.is_final else _ASSUMED_OUTPUT_BYTES
             stop += 1
         batch = executions[start:stop]
         matching = [execution for execution in batch if criteria.matches(execution)]
@@ -140,11 +137,8 @@ async def _match_in_batches(
 
 async def _filter_by_output(history: History, executions: Sequence[Execution], text: Needle) -> list[Execution]:
     """Return the executions whose stored output contains `text`."""
-    keys = [
-        execution.key
-        for execution in executions
-        if execution.state.may_have_run and (execution.output_size or not execution.state.is_final)
-    ]
+    started = [execution for execution in executions if execution.state.may_have_run]
+    keys = [execution.key for execution in started if execution.output_size or not execution.state.is_final]
     tails = await history.read_tails(keys, tail=_TAIL_BYTES) if keys else {}
     return [
         execution

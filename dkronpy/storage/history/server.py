@@ -8,17 +8,14 @@ from abc import abstractmethod
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from ssl import SSLContext
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 import msgspec
 
-from dkronpy.storage.history.contract import HistoryError
+from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.storage.history.contract import HistoryError, OutputLimit
 from dkronpy.storage.history.database import DatabaseHistory, HistoryWriteQueue
-
-if TYPE_CHECKING:
-    from dkronpy.core.model.runs.execution import Execution, OutputChunk
-    from dkronpy.storage.history.contract import OutputLimit
-    from dkronpy.storage.history.tables import T, Tables, Work
+from dkronpy.storage.history.tables import T, Tables, Work
 
 log = logging.getLogger(__name__)
 
@@ -28,8 +25,7 @@ C = TypeVar("C")
 
 
 class DatabasePool(Generic[C]):
-    """Lends at most `limit` connections at a time. `connect` opens a connection if none is idle, and `drop` closes
-    it."""
+    """Lends at most `limit` connections at a time. `connect` opens one if none is idle, and `drop` closes one."""
 
     def __init__(self, connect: Callable[[], Awaitable[C]], drop: Callable[[C], None], limit: int) -> None:
         self._connect = connect
@@ -52,7 +48,6 @@ class DatabasePool(Generic[C]):
             self._idle.append(connection)
 
     def drop_idle(self) -> None:
-        """End the connections that are not in use."""
         while self._idle:
             self._drop(self._idle.pop())
 
@@ -73,8 +68,7 @@ LIBPQ_TLS_OPTIONS: Final = TlsOptionNames("sslrootcert", "sslcert", "sslkey", "s
 
 
 def load_tls_files(context: SSLContext, options: Mapping[str, str], names: TlsOptionNames = LIBPQ_TLS_OPTIONS) -> None:
-    """Load the CA and the client certificate that the URL's `options` name. Raises ValueError, which names the
-    files."""
+    """Load the CA and the client certificate that the URL's `options` name. Raises ValueError with the files' names."""
     used = [names.authority]
     try:
         if names.authority in options:

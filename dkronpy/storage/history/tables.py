@@ -19,6 +19,8 @@ from dkronpy.storage.history.text import Needle
 
 T = TypeVar("T")
 
+States = Collection[State]
+ExecutionsByKey = dict[ExecutionKey, Execution]
 Piece = tuple[int, bytes]
 """A stored part of an execution's output, as (offset, bytes). The pieces of one output do not overlap."""
 DayChange = tuple[ExecutionKey, str, int, int]
@@ -56,8 +58,7 @@ class Tables(ABC):
     # ---- executions
 
     @abstractmethod
-    async def get_executions(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Execution]:
-        """Return the stored executions with these keys."""
+    async def get_executions(self, keys: Collection[ExecutionKey]) -> ExecutionsByKey: ...
 
     @abstractmethod
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
@@ -67,9 +68,7 @@ class Tables(ABC):
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
         """Insert or replace executions, and add to the daily counters. The keys are distinct."""
 
-    async def insert_new(
-        self, executions: Sequence[Execution]
-    ) -> tuple[set[ExecutionKey], dict[ExecutionKey, Execution]]:
+    async def insert_new(self, executions: Sequence[Execution]) -> tuple[set[ExecutionKey], ExecutionsByKey]:
         """Insert the new executions, if this database can do that faster than reading first. Return the inserted keys,
         and the stored records of the other executions. The keys are distinct."""
         return set(), await self.get_executions([execution.key for execution in executions])
@@ -92,13 +91,11 @@ class Tables(ABC):
         return page, None if last is None else PagePosition(last.group, last.attempt, last.node, last.job)
 
     async def update_text_index(self, progress: IndexProgress) -> tuple[IndexProgress, bool]:
-        """Add a few hundred outputs to the text search index, if there is one. Return the progress, and whether more
-        outputs remain."""
+        """Implement `History.update_text_index`. Return the new progress, and whether more outputs remain."""
         return progress, False
 
     @abstractmethod
-    async def count(self, query: ExecutionQuery) -> int:
-        """Return the number of executions that match."""
+    async def count(self, query: ExecutionQuery) -> int: ...
 
     @abstractmethod
     async def neighbours(self, job: str, group: int) -> list[Execution]:
@@ -190,23 +187,19 @@ class Tables(ABC):
         """Return the first job with executions whose name comes after `after`."""
 
     @abstractmethod
-    async def nth_group(self, job: str, states: Collection[State], number: int) -> int | None:
+    async def nth_group(self, job: str, states: States, number: int) -> int | None:
         """Return the group that has `number` newer groups, counting only groups with an execution in `states`."""
 
     @abstractmethod
-    async def oldest_keys(
-        self, job: str, states: Collection[State] | None, until: int, limit: int
-    ) -> list[ExecutionKey]:
+    async def oldest_keys(self, job: str, states: States | None, until: int, limit: int) -> list[ExecutionKey]:
         """Return at most `limit` executions in `states` (None: any) with group <= `until`, the oldest of each state."""
 
     @abstractmethod
-    async def keys_ended_before(
-        self, job: str, states: Collection[State], before: TimeNs, limit: int
-    ) -> list[ExecutionKey]:
+    async def keys_ended_before(self, job: str, states: States, before: TimeNs, limit: int) -> list[ExecutionKey]:
         """Return at most `limit` executions in `states` that ended before a time, the oldest of each state."""
 
     @abstractmethod
-    async def first_end(self, job: str, states: Collection[State]) -> TimeNs | None:
+    async def first_end(self, job: str, states: States) -> TimeNs | None:
         """Return the time at which the first execution in `states` ended."""
 
     @abstractmethod

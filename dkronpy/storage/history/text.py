@@ -44,6 +44,5 @@ class Needle(msgspec.Struct, frozen=True):
         if not self.any_case:
             return self.data
         parts = groupby(self.data.decode(), lambda letter: letter.isascii() or letter == letter.upper())
-        return max(
-            ("".join(letters).encode() for is_searchable, letters in parts if is_searchable), key=len, default=b""
-        )
+        searchable = ("".join(letters).encode() for is_searchable, letters in parts if is_searchable)
+        return max(searchable, key=len, default=b"")

@@ -5,23 +5,18 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import ssl
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Generic, Protocol, TypeVar
 
-from dkronpy.storage.store.contract import StoreError, StoreUnavailableError
+from dkronpy.storage.store.contract import StoreAccess, StoreError, StoreUnavailableError
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError, client_context
-
-if TYPE_CHECKING:
-    import ssl
-    from collections.abc import Awaitable, Callable, Sequence
-
-    from dkronpy.storage.store.contract import StoreAccess
 
 log = logging.getLogger(__name__)
 
@@ -46,16 +41,14 @@ def parse_endpoint(endpoint: str, store: str, default_port: int) -> tuple[str, b
     try:
         return join_host_port(*split_host_port(address, default_port)), scheme == "https"
     except ValueError:
-        raise ValueError(
-            f"{endpoint!r} is not an address of {store}: write host:port, with IPv6 addresses in brackets"
-        ) from None
+        fix = "write host:port, with IPv6 addresses in brackets"
+        raise ValueError(f"{endpoint!r} is not an address of {store}: {fix}") from None
 
 
 def create_tls_context(
     store: str, access: StoreAccess, make: Callable[[str, TlsFiles], ssl.SSLContext] = client_context
 ) -> ssl.SSLContext:
-    """Return the TLS context for the store named `store`. Raises StoreUnavailableError for a file that can't be
-    used."""
+    """Return the TLS context for the store named `store`. Raises StoreUnavailableError for an unusable file."""
     try:
         return make(store, TlsFiles(*access.tls_files))
     except UnusableTlsFileError as error:
@@ -88,8 +81,7 @@ class WatchRetry:
         self._backoff.reset()
 
     async def wait_after(self, error: StoreUnavailableError) -> None:
-        """Wait until the next attempt is due. Raises StoreUnavailableError if the store is closing or the time is
-        up."""
+        """Wait for the next attempt. Raises StoreUnavailableError if the store is closing or the time is up."""
         if self._failing_since is None:
             self._failing_since = time.monotonic()
             log.debug("a watch was interrupted, retrying: %s", error)
@@ -124,16 +116,13 @@ class CallFailureKind(Enum):
 
 class StoreConnection(Protocol):
     @property
-    def endpoint(self) -> object:
-        """The endpoint's address, for the log."""
-        ...
+    def endpoint(self) -> object: ...
 
     @property
     def is_usable(self) -> bool: ...
 
     def retire(self, reason: str, /) -> None:
         """Accept no more calls. Calls under way may still be answered."""
-        ...
 
 
 C = TypeVar("C", bound=StoreConnection)
@@ -202,10 +191,11 @@ class Failover(ABC, Generic[M, C]):
                     reasons.append(f"{endpoint}: {error}")
                 else:
                     was_stable = time.monotonic() - self._connected_at >= STABLE_CONNECTION_SECONDS
-                    log.log(
-                        logging.INFO if was_stable else logging.DEBUG, "connected to %s at %s", self._store, endpoint
-                    )
-                    self._endpoint_index, self._current, self._connected_at = index, connection, time.monotonic()
+                    level = logging.INFO if was_stable else logging.DEBUG
+                    log.log(level, "connected to %s at %s", self._store, endpoint)
+                    self._endpoint_index = index
+                    self._current = connection
+                    self._connected_at = time.monotonic()
                     return connection
             return StoreUnavailableError(f"{self._store} can't be reached: {'; '.join(reasons)}")
         finally:
@@ -217,12 +207,8 @@ async def find_failing_endpoints(endpoints: Sequence[M], diagnose: Callable[[M],
     `diagnose` returns why an endpoint does not work, or an empty string if it works."""
     if len(endpoints) < 2:
         return {}  # the failure of the only endpoint already shows as an outage of the store
-    reasons = await asyncio.gather(*map(diagnose, endpoints))
-    return {
-        str(endpoint): f"the store's member at {endpoint} does not work: {reason}"
-        for endpoint, reason in zip(endpoints, reasons, strict=True)
-        if reason
-    }
+    reasons = zip(map(str, endpoints), await asyncio.gather(*map(diagnose, endpoints)), strict=True)
+    return {name: f"the store's member at {name} does not work: {reason}" for name, reason in reasons if reason}
 
 
 # ---- Fair access to DynamoDB and ZooKeeper, where each transaction must name the transaction before it.
@@ -263,8 +249,7 @@ class WriteTurns:
 
     async def pause_after_write(self, seconds: float) -> None:
         """Pause if necessary after a successful transaction that took `seconds`. The leader doesn't pause after a
-        single slow transaction, or while a lease renewal is waiting. Another server's pause ends when it becomes the
-        leader."""
+        single slow transaction, or while a lease renewal waits. Another server's pause ends if it becomes leader."""
         previous = self.last_duration_seconds
         self.last_duration_seconds = seconds
         if seconds < SLOW_TRANSACTION_SECONDS or (self._renewal is not None and not self._renewal.done()):

@@ -6,17 +6,22 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from dkronpy.storage.store.contract import OutcomeUnknownError, Store, StoreFullError, StoreUnavailableError
+from dkronpy.storage.store.contract import (
+    Guard,
+    Operation,
+    OutcomeUnknownError,
+    Page,
+    Store,
+    StoreEntry,
+    StoreEvent,
+    StoreFullError,
+    StoreUnavailableError,
+)
 from dkronpy.util.periodic import run_periodically
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-
-    from dkronpy.storage.store.contract import Guard, Operation, Page, StoreEntry, StoreEvent
 
 log = logging.getLogger(__name__)
 

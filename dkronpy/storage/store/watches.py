@@ -5,16 +5,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
+from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing, suppress
 from copy import copy
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol, TypeAlias
+from typing import Protocol, TypeAlias
 
 from dkronpy.storage.store.connections import WatchRetry
 from dkronpy.storage.store.contract import CompactedError, StoreError, StoreEvent, StoreUnavailableError
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Iterable, Sequence
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +53,6 @@ class ChangeFeed:
         self._close_error: StoreError | None = None
 
     def has_changes_after(self, revision: int) -> bool:
-        """Return whether everything after `revision` is still kept."""
         return revision >= self._trimmed_revision
 
     def publish(self, commits: Iterable[tuple[StoreEvent, ...]]) -> None:

@@ -22,6 +22,7 @@ from dkronpy.storage.catalog.writing import (
     HasDependentsError,
     JobError,
     NamedRecords,
+    Now,
     RecordExistsError,
     Writer,
     guard_unchanged,
@@ -40,9 +41,7 @@ MIN_USE_INTERVAL_NS: Final = 5 * MINUTE
 class LastUseTracker(Writer, Generic[CredentialT]):
     """Collects the uses of tokens or sessions in memory. `Catalog.run` calls `flush` periodically."""
 
-    def __init__(
-        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], kind: RecordKind[str, CredentialT]
-    ) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Now, kind: RecordKind[str, CredentialT]) -> None:
         super().__init__(store, mirror, now)
         self._kind = kind
         self._pending: dict[str, tuple[TimeNs, str]] = {}
@@ -95,8 +94,7 @@ class RoleWriter(NamedRecords[Role]):
         return await self._put(role.name, make, by=by)
 
     async def delete(self, name: str, *, by: str) -> Role | None:
-        """Delete a role, and return it as it was, or None if there is none. Raises HasDependentsError if tokens have
-        it."""
+        """Delete a role and return it, or None if there is none. Raises HasDependentsError if tokens have the role."""
 
         def check(_: Role | None) -> None:
             if users := sorted(user for user, token in self._mirror.tokens.items() if token.value.has_role(name)):
@@ -122,7 +120,7 @@ _MAX_PRUNED_TOKENS: Final = 5
 class TokenWriter(NamedRecords[TokenRecord]):
     _audited_as = ObjectKind.TOKEN
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Now) -> None:
         super().__init__(store, mirror, now)
         self.uses = LastUseTracker(store, mirror, now, self._kind)
         self._names: dict[str, str] | None = None
@@ -169,7 +167,7 @@ class TokenWriter(NamedRecords[TokenRecord]):
             detail = ", ".join(record.roles)
             values = self._audit_values(name, record)
             operations.append(self._audit(by, AuditAction.CREATED, ObjectKind.TOKEN, name, detail=detail, new=values))
-            for old in self._find_prunable(now, name):
+            for old in self._find_prunable(now - REVOKED_TOKEN_RETENTION_NS, name):
                 guards.append(guard_unchanged(self._keys.token(old), self._mirror.tokens[old]))
                 operations.append(Delete(self._keys.token(old)))
             # Writing the roles again, unchanged, stops a deletion that began before the token was there.
@@ -184,14 +182,10 @@ class TokenWriter(NamedRecords[TokenRecord]):
             if role not in known:
                 raise JobError(f"roles.{index}", f"there is no role {role!r}: choose from {', '.join(known)}")
 
-    def _find_prunable(self, now: TimeNs, new_name: str) -> list[str]:
-        """Return the names of a few tokens that were revoked long ago, except for the token that is being created."""
+    def _find_prunable(self, before: TimeNs, new_name: str) -> list[str]:
+        """Return the names of a few tokens that were revoked before a time, except for the token being created."""
         tokens = self._mirror.tokens.items()
-        old = [
-            name
-            for name, token in tokens
-            if 0 < token.value.revoked < now - REVOKED_TOKEN_RETENTION_NS and name != new_name
-        ]
+        old = [name for name, token in tokens if 0 < token.value.revoked < before and name != new_name]
         return old[:_MAX_PRUNED_TOKENS]
 
     async def revoke(self, name: str, *, by: str) -> TokenRecord | None:
@@ -211,7 +205,7 @@ _MAX_PRUNED_SESSIONS: Final = 20
 
 
 class WebSessionWriter(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Now) -> None:
         super().__init__(store, mirror, now)
         self.uses = LastUseTracker(store, mirror, now, self._keys.session)
 
@@ -233,39 +227,30 @@ class WebSessionWriter(Writer):
         key = self._keys.session(hash_token(cookie))
         now = self._now()
         old = [id for id, other in self._mirror.sessions.items() if other.value.expires <= now][:_MAX_PRUNED_SESSIONS]
-        operations: list[Operation] = [Put(key, encode(session))]
-        operations += [Delete(self._keys.session(id)) for id in old]
+        deletes = [Delete(self._keys.session(id)) for id in old]
         values = {"groups": session.groups, "roles": roles, "expires_at": format_rfc3339(session.expires)}
-        operations.append(
-            self._audit(session.name, AuditAction.SIGNED_IN, ObjectKind.SESSION, session.name, new=values)
-        )
-        await self._commit([Guard(key, 0)], operations)
+        audit = self._audit(session.name, AuditAction.SIGNED_IN, ObjectKind.SESSION, session.name, new=values)
+        await self._commit([Guard(key, 0)], [Put(key, encode(session)), *deletes, audit])
         return cookie
 
     async def end(self, id: str, *, by: str) -> WebSession | None:
         """End a session and return it as it was, or None if there is none."""
-        old, _ = await self._update(
-            self._keys.session,
-            id,
-            lambda _: None,
-            lambda old, _: self._audit_end(by, "" if old is None else old.name),
-        )
+        old, _ = await self._update(self._keys.session, id, lambda _: None, lambda old, _: self._audit_end(by, old))
         return old
 
-    def _audit_end(self, by: str, name: str) -> Put:
+    def _audit_end(self, by: str, session: WebSession | None) -> Put:
+        name = "" if session is None else session.name
         return self._audit(by, AuditAction.SIGNED_OUT if by == name else AuditAction.ENDED, ObjectKind.SESSION, name)
 
     async def end_at_provider(self, issuer: str, subject: str, provider_session: str, *, by: str) -> int:
         """End the sessions that began with this sign-in at the identity provider, or all of the user's sessions if
         `provider_session` is empty. Return their number."""
-        return await self.end_all(
-            lambda session: (
-                session.issuer == issuer
-                and (not subject or session.subject == subject)
-                and (not provider_session or session.provider_session == provider_session)
-            ),
-            by=by,
-        )
+
+        def matches(session: WebSession) -> bool:
+            is_same_user = session.issuer == issuer and subject in ("", session.subject)
+            return is_same_user and provider_session in ("", session.provider_session)
+
+        return await self.end_all(matches, by=by)
 
     async def end_all(self, should_end: Callable[[WebSession], bool], *, by: str) -> int:
         """End the sessions for which `should_end` returns true, and return their number."""

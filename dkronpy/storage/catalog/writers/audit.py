@@ -5,23 +5,29 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from collections.abc import AsyncIterator, Callable, Sequence
+from typing import Final
 
 import msgspec
 
 from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS, AuditAction, AuditEvent, ObjectKind
-from dkronpy.core.values.units import MINUTE, TimeNs
+from dkronpy.core.values.units import MINUTE
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writing import REQUEST_ORIGIN, Writer, audit_id
-from dkronpy.storage.store.contract import MAX_COMMIT_PARTS, OutcomeUnknownError, Put, Store, StoreError
+from dkronpy.storage.catalog.writing import REQUEST_ORIGIN, Now, Writer, audit_id
+from dkronpy.storage.store.contract import (
+    MAX_COMMIT_PARTS,
+    Guard,
+    Operation,
+    OutcomeUnknownError,
+    Page,
+    Put,
+    Store,
+    StoreEntry,
+    StoreError,
+    StoreEvent,
+)
 from dkronpy.util.logs import FirstFailureLogger
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Sequence
-
-    from dkronpy.storage.store.contract import Guard, Operation, Page, StoreEntry, StoreEvent
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +52,7 @@ Archive = Callable[[str, AuditEvent], None]
 class Auditor(Writer):
     """Writes audit events in the background, so that no request waits for them or fails with them."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], archive: Archive | None = None) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Now, archive: Archive | None = None) -> None:
         super().__init__(store, mirror, now)
         self._archive = archive
         self._window_start = 0
@@ -67,16 +73,8 @@ class Auditor(Writer):
             self._ids_by_template.clear()
             self._refusal_counts.clear()
             self._window_events.clear()
-        template = AuditEvent(
-            0,
-            _sanitize(by),
-            action,
-            kind,
-            _sanitize(name),
-            "",
-            _sanitize(detail)[:MAX_DETAIL_CHARS],
-            REQUEST_ORIGIN.get(),
-        )
+        detail = _sanitize(detail)[:MAX_DETAIL_CHARS]
+        template = AuditEvent(0, _sanitize(by), action, kind, _sanitize(name), "", detail, REQUEST_ORIGIN.get())
         if not template.was_allowed:
             template = self._limit_refusal(template)
         if (id := self._ids_by_template.get(template)) is None:

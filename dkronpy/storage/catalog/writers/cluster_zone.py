@@ -43,10 +43,9 @@ class ClusterZoneWriter(Writer):
 
     def _audit_change(self, old: ClusterZone | None, name: str, by: str) -> Put:
         before = {"timezone": None if old is None else old.name}
+        detail = f"timezone: {name}"
         after = {"timezone": name}
-        return self._audit(
-            by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail=f"timezone: {name}", old=before, new=after
-        )
+        return self._audit(by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail=detail, old=before, new=after)
 
 
 def _initial_zone(name: str, server: str) -> ClusterZone:

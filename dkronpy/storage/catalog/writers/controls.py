@@ -36,7 +36,7 @@ class ControlWriter(Writer):
             self._keys.pause,
             None,
             lambda old: old if old and old.is_active else Pause(self._now(), 0, reason, by),
-            lambda _, __: self._audit(by, AuditAction.PAUSED, ObjectKind.SCHEDULING, detail=reason),
+            self._audit_callback(by, AuditAction.PAUSED, ObjectKind.SCHEDULING, detail=reason),
         )
         return pause
 
@@ -46,7 +46,7 @@ class ControlWriter(Writer):
             self._keys.pause,
             None,
             lambda old: msgspec.structs.replace(old, until=self._now()) if old and old.is_active else old,
-            lambda _, __: self._audit(by, AuditAction.RESUMED, ObjectKind.SCHEDULING),
+            self._audit_callback(by, AuditAction.RESUMED, ObjectKind.SCHEDULING),
         )
         return pause or Pause(0, 0)
 
@@ -68,22 +68,14 @@ class ControlWriter(Writer):
 
     async def drain(self, node: str, *, by: str) -> Drain:
         """Take a node out of service, so that jobs no longer select it by its tags. Keep an existing drain record."""
-        _, drain = await self._update(
-            self._keys.drain,
-            node,
-            lambda old: old or Drain(self._now(), by),
-            lambda _, __: self._audit(by, AuditAction.DRAINED, ObjectKind.NODE, node),
-        )
+        audit = self._audit_callback(by, AuditAction.DRAINED, ObjectKind.NODE, node)
+        _, drain = await self._update(self._keys.drain, node, lambda old: old or Drain(self._now(), by), audit)
         return drain
 
     async def undrain(self, node: str, *, by: str) -> bool:
         """Put a node back into service. Return whether it was drained."""
-        drain, _ = await self._update(
-            self._keys.drain,
-            node,
-            lambda _: None,
-            lambda _, __: self._audit(by, AuditAction.UNDRAINED, ObjectKind.NODE, node),
-        )
+        audit = self._audit_callback(by, AuditAction.UNDRAINED, ObjectKind.NODE, node)
+        drain, _ = await self._update(self._keys.drain, node, lambda _: None, audit)
         return drain is not None
 
 
@@ -109,15 +101,13 @@ class CalendarWriter(NamedRecords[CalendarRecord]):
         return record.revisions[-1].calendar if record.revisions else None
 
     async def put(self, name: str, calendar: Calendar | None, *, by: str) -> None:
-        """Write a calendar, or with None delete it. Raises HasDependentsError if jobs use a calendar that is to be
-        deleted."""
+        """Write a calendar, or with None delete it. Deleting a calendar that jobs use raises HasDependentsError."""
 
         def make(old: CalendarRecord | None) -> CalendarRecord | None:
             users = sorted(user for user, job in self._mirror.jobs.items() if name in job.value.calendars)
             if calendar is None and users:
-                raise HasDependentsError(
-                    "calendars", f"calendar {name!r} is used by {', '.join(users[:MAX_LISTED_NAMES])}"
-                )
+                names = ", ".join(users[:MAX_LISTED_NAMES])
+                raise HasDependentsError("calendars", f"calendar {name!r} is used by {names}")
             if (None if old is None else self._content(old)) == calendar:
                 return old
             return _add_revision(() if old is None else old.revisions, calendar, self._now(), by)

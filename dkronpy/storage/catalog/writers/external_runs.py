@@ -11,7 +11,7 @@ import zlib
 from collections.abc import Callable, Sequence
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.job import Job
@@ -30,7 +30,7 @@ from dkronpy.core.values.units import HOUR, SECOND, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.catalog.writing import JobError, JobNotFoundError, NotExternalError, Writer, guard_unchanged
+from dkronpy.storage.catalog.writing import JobError, NotExternalError, Now, Writer, guard_unchanged
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 from dkronpy.storage.store.contract import Operation, Put, Store
 
@@ -48,9 +48,7 @@ _COPY_CHUNK_BYTES: Final = 1 << 20
 
 
 class ExternalRunWriter(Writer):
-    def __init__(
-        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], history: History, feed: OutputFeed
-    ) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Now, history: History, feed: OutputFeed) -> None:
         super().__init__(store, mirror, now)
         self._history = history
         self._feed = feed
@@ -68,21 +66,16 @@ class ExternalRunWriter(Writer):
                 job = self.require_external_job(name)
                 started = new.started or now
                 # A run stays in the store for some time after its end, so only old runs must be sought in the history.
-                stored = (
-                    await self._find_in_history(name, id, started)
-                    if started < now - EXTERNAL_RUN_RETENTION_NS // 2
-                    else None
-                )
-                if stored is not None:
-                    return await self._replace_lost(stored, new)
+                if started < now - EXTERNAL_RUN_RETENTION_NS // 2:
+                    stored = await self._find_in_history(name, id, started)
+                    if stored is not None:
+                        return await self._replace_lost(stored, new)
                 new = await self.complete_first_report(job, id, new)
             else:
                 new = existing.value.merge(new)
                 if not existing.value.host:
-                    missed = await self._find_missed_fire(
-                        self.require_external_job(name), new.local or new.started or now
-                    )
-                    new = msgspec.structs.replace(new, missed=missed)
+                    job = self.require_external_job(name)
+                    new = replace(new, missed=await self._find_missed_fire(job, new.local or new.started or now))
             key = (name, new.group, 1, new.host)
             report_key = self._keys.host_report(name, id)
             # Output that arrived before the first report was stored under a preliminary key without a host name.
@@ -91,18 +84,15 @@ class ExternalRunWriter(Writer):
                 await self._copy_output(preliminary_key, key)
             if new.failed and (existing is None or existing.value.finished is None):
                 error_text = spec.error.encode(errors="replace") or await self.read_output_tail(name, new)
-                new = msgspec.structs.replace(new, cause=find_common_cause(error_text, new.host))
+                new = replace(new, cause=find_common_cause(error_text, new.host))
             if existing is not None and new == existing.value:
                 if await self._confirm_unchanged(report_key, existing):
                     return key
-            elif (
-                await self._commit([guard_unchanged(report_key, existing)], [Put(report_key, encode(new))]) is not None
-            ):
+            elif await self._commit_report(report_key, existing, new):
                 if preliminary_key is not None:  # more may have arrived before the commit
                     await self._copy_output(preliminary_key, key)
-                    await self._history.write(
-                        [Execution(*preliminary_key)], []
-                    )  # output can only be deleted with its execution
+                    # Output can only be deleted together with its execution.
+                    await self._history.write([Execution(*preliminary_key)], [])
                     await self._history.rewrite(name, {preliminary_key: None})
                 return key
 
@@ -116,9 +106,8 @@ class ExternalRunWriter(Writer):
                 stored = await self._find_in_history(name, id)
                 if stored is None:
                     now = self._now()
-                    report_key = self._keys.host_report(name, id)
                     report = HostReport(self._allocate_group(job, id, now), max(now, job.created))
-                    await self._commit([guard_unchanged(report_key, None)], [Put(report_key, encode(report))])
+                    await self._commit_report(self._keys.host_report(name, id), None, report)
                     continue
                 key = stored.key
             else:
@@ -129,9 +118,11 @@ class ExternalRunWriter(Writer):
             if key[3] or await self._confirm_unchanged(self._keys.host_report(name, id), existing):
                 return key
 
+    async def _commit_report(self, key: str, old: Versioned[HostReport] | None, new: HostReport) -> bool:
+        return await self._commit([guard_unchanged(key, old)], [Put(key, encode(new))]) is not None
+
     async def read_output_tail(self, name: str, report: HostReport) -> bytes:
-        """Return the end of a run's output, where the cause of a failure may be. Return nothing if it has not
-        arrived."""
+        """Return the end of a run's output, which may show why it failed, or nothing if the end has not arrived."""
         if not report.output_size:
             return b""
         key = (name, report.group, 1, report.host)
@@ -159,14 +150,13 @@ class ExternalRunWriter(Writer):
         started = report.started or report.finished or report.at
         missed = await self._find_missed_fire(job, report.local or started)
         at = max(report.at, job.created)  # the clock of the server that wrote the job may be ahead
-        return msgspec.structs.replace(report, group=self._allocate_group(job, id, started), at=at, missed=missed)
+        return replace(report, group=self._allocate_group(job, id, started), at=at, missed=missed)
 
     def _allocate_group(self, job: Job, id: str, started: TimeNs) -> int:
         return self._free_group(job.name, max(started, job.created) + 1 + zlib.crc32(id.encode()) % MAX_GROUP_OFFSET_NS)
 
     async def _find_in_history(self, name: str, id: str, started: TimeNs | None = None) -> Execution | None:
-        """Return the execution of the run `id` from the history. With `started`, it must have started near that
-        time."""
+        """Return the execution of the run `id`. With `started`, the run must have started near that time."""
         for execution in await self._history.find_by_external_id(id):
             if execution.job == name and (started is None or abs(execution.group - started) <= START_TOLERANCE_NS):
                 return execution
@@ -214,9 +204,8 @@ def _build_report(spec: ExternalRunSpec, now: TimeNs, by: str) -> HostReport:
     clock_skew = 0 if spec.now is None else spec.now - now
     if abs(clock_skew) <= MAX_CLOCK_SKEW_NS:  # a small difference may just be the request's travel time
         clock_skew = 0
-    clock_skew = max(
-        clock_skew, (spec.started_at or 0) - now, (spec.finished_at or 0) - now
-    )  # nothing lies in the future
+    # No reported time may lie in the future.
+    clock_skew = max(clock_skew, (spec.started_at or 0) - now, (spec.finished_at or 0) - now)
     started = None if spec.started_at is None else max(spec.started_at - clock_skew, 0)
     end = None if spec.finished_at is None else max(spec.finished_at - clock_skew, started or 0)
     return HostReport(
@@ -245,14 +234,12 @@ def _shorten_error(error: str) -> str:
 
 
 class PingNotFoundError(JobError):
-    """No job has this key."""
-
     def __init__(self) -> None:
         super().__init__("", "there is no such ping URL: it is mistyped, or was renewed")
 
 
 class PingWriter(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], runs: ExternalRunWriter) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Now, runs: ExternalRunWriter) -> None:
         super().__init__(store, mirror, now)
         self._runs = runs
         self._jobs: dict[str, str] = {}
@@ -267,8 +254,7 @@ class PingWriter(Writer):
                 self._jobs[change.new.key] = change.name
 
     async def ensure_key(self, name: str, *, by: str, renew: bool = False) -> str:
-        """Return the key in a job's ping URL. With `renew`, replace the key. Raises JobNotFoundError or
-        NotExternalError."""
+        """Return the key in a job's ping URL, or with `renew` a new key. Raises JobNotFoundError, NotExternalError."""
         job = self._runs.require_external_job(name)
 
         def make(old: PingKey | None) -> PingKey:
@@ -276,14 +262,10 @@ class PingWriter(Writer):
                 return old
             return PingKey(secrets.token_hex(16), max(self._now(), job.created), by)
 
-        _, record = await self._update(
-            self._keys.ping,
-            name,
-            make,
-            lambda old, _: self._audit(
-                by, AuditAction.CREATED if old is None else AuditAction.CHANGED, ObjectKind.PING, name
-            ),
-        )
+        def audit(old: PingKey | None, _: PingKey) -> Put:
+            return self._audit(by, AuditAction.CREATED if old is None else AuditAction.CHANGED, ObjectKind.PING, name)
+
+        _, record = await self._update(self._keys.ping, name, make, audit)
         return record.key
 
     async def ping(self, key: str, run: str, make: Callable[[TimeNs], RunPing], output: bytes) -> None:
@@ -293,12 +275,9 @@ class PingWriter(Writer):
         while True:
             name = self._jobs.get(key, "")
             ping_key = self._mirror.pings.get(name)
-            if ping_key is None or ping_key.value.key != key:
+            if ping_key is None or ping_key.value.key != key or name not in self._mirror.jobs:
                 raise PingNotFoundError
-            try:
-                job = self._runs.require_external_job(name)
-            except JobNotFoundError:
-                raise PingNotFoundError from None
+            job = self._runs.require_external_job(name)
             if ping_key.value.since < job.created:
                 # The key belongs to a deleted job with the same name.
                 raise PingNotFoundError
@@ -311,11 +290,11 @@ class PingWriter(Writer):
                 if last is not None and last.value.finished is None:
                     error = "the next run started before this one had reported its end"
                     guards.append(guard_unchanged(self._keys.host_report(name, id), last))
-                    lost = msgspec.structs.replace(last.value, lost=error)
+                    lost = replace(last.value, lost=error)
                     operations.append(Put(self._keys.host_report(name, id), encode(lost)))
                 id = f"ping-{secrets.token_hex(8)}"
                 last = None
-                operations.append(Put(self._keys.ping(name), encode(msgspec.structs.replace(ping_key.value, last=id))))
+                operations.append(Put(self._keys.ping(name), encode(replace(ping_key.value, last=id))))
             report = ping.apply_to(None if last is None else last.value)
             if report is None:
                 if await self._confirm_unchanged(self._keys.ping(name), ping_key):
@@ -325,7 +304,7 @@ class PingWriter(Writer):
                 report = await self._runs.complete_first_report(job, id, report)
             if report.failed:  # a ping's host is only an address, which several machines may share
                 cause = find_common_cause(output or await self._runs.read_output_tail(name, report), node="")
-                report = msgspec.structs.replace(report, cause=cause)
+                report = replace(report, cause=cause)
             report_key = self._keys.host_report(name, id)
             guards.append(guard_unchanged(report_key, last))
             if await self._commit(guards, [*operations, Put(report_key, encode(report))]) is not None:

@@ -120,7 +120,8 @@ class JobRecordWriter(Writer):
                 self._check_edit(old, job)
                 previous_edit = old.since
             elif name in self._mirror.states or self._mirror.last_job_deletion >= now:
-                previous_edit = await self._deleted_at(name)
+                edits = await self.list_edits(name)  # the newest edit is the deletion of an earlier job
+                previous_edit = edits[-1].since if edits else 0
             else:  # A deleted job has a state as long as it has edits, so this name has no edits.
                 guards.append(Guard(keys.state(name), 0))
                 previous_edit = 0
@@ -133,10 +134,8 @@ class JobRecordWriter(Writer):
             counts = None if state is None or has_no_state else self._missing_counts(old, name, state)
             changed = old is None or counts is not None or job != msgspec.structs.replace(old, since=since)
             if changed:
-                operations += [
-                    *self._put_revisions([job], by, counts),
-                    self._audit_write(by, old, job, restored=state is not None),
-                ]
+                operations += self._put_revisions([job], by, counts)
+                operations.append(self._audit_write(by, old, job, restored=state is not None))
                 if job.parents and not set(job.parents) <= set(() if old is None else old.parents):
                     # This makes a concurrent deletion of a new parent conflict.
                     operations.append(Put(keys.dependency_marker, f"{since} {name}".encode()))
@@ -150,18 +149,15 @@ class JobRecordWriter(Writer):
                 group = self._free_group(name, now)
                 guards.append(Guard(keys.trigger(name, group), 0))
                 trigger = TriggerRecord(now, Trigger.CREATE, by, asked=since)
-                operations += [
-                    Put(keys.trigger(name, group), encode(trigger)),
-                    self._audit(by, AuditAction.RAN, ObjectKind.RUN, name, run=str(group)),
-                ]
+                operations.append(Put(keys.trigger(name, group), encode(trigger)))
+                operations.append(self._audit(by, AuditAction.RAN, ObjectKind.RUN, name, run=str(group)))
             if not operations:
                 assert current is not None, "a new job always has operations"
                 if await self._confirm_unchanged(keys.job(name), current):
                     return JobWriteResult(current, created=False)
                 continue
-            revision = await self._commit(
-                guards, operations, IdempotentRequest(name, str(group or ""), created=old is None)
-            )
+            effect = IdempotentRequest(name, str(group or ""), created=old is None)
+            revision = await self._commit(guards, operations, effect)
             if revision is None:
                 continue
             if changed:
@@ -174,12 +170,11 @@ class JobRecordWriter(Writer):
             hooks.check_edit(self._mirror, old, new)
 
     def _audit_write(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
+        detail = ""
         if restored or old is None:
             action = AuditAction.RESTORED if restored else AuditAction.CREATED
-            detail = ""
         elif (fields := changed_fields(old, new)) == ("disabled",):
             action = AuditAction.DISABLED if new.disabled else AuditAction.ENABLED
-            detail = ""
         else:
             action = AuditAction.CHANGED
             detail = ", ".join(fields)
@@ -218,10 +213,8 @@ class JobRecordWriter(Writer):
                 visible = ", ".join(sorted(filter(can_see, dependents)))
                 hidden = "" if all(map(can_see, dependents)) else "jobs that your roles don't show"
                 others = " and ".join(filter(None, (visible, hidden)))
-                raise HasDependentsError(
-                    "dependent_jobs",
-                    f"job {name!r} is the parent of {others}: delete those first, or remove it from their parents",
-                )
+                fix = "delete those first, or remove it from their parents"
+                raise HasDependentsError("dependent_jobs", f"job {name!r} is the parent of {others}: {fix}")
             since = max(self._now(), current.value.since + 1)
             guards = [guard_unchanged(keys.job(name), current), dependency_guard]
             operations = [
@@ -246,22 +239,14 @@ class JobRecordWriter(Writer):
         entry = await self._store.get(self._keys.edit(job.name, job.since))
         return "" if entry is None else self._keys.edit.decode(entry.value).by
 
-    async def _deleted_at(self, name: str) -> TimeNs:
-        """Return the time of a deleted job's newest edit, its deletion. If a clock was ahead, that may lie in the
-        future."""
-        edits = await self.list_edits(name)
-        return edits[-1].since if edits else 0
-
     def _check_parents(self, job: Job) -> list[Guard]:
         """Check the job's parents. Return guards that keep its ancestors as they are."""
         if not job.parents:
             return []
         for error in parent_errors(self._mirror, job):
             raise error
-        jobs = self._mirror.jobs
-        return [
-            guard_unchanged(self._keys.job(other.name), jobs[other.name]) for other in ancestors_of(self._mirror, job)
-        ]
+        names = [ancestor.name for ancestor in ancestors_of(self._mirror, job)]
+        return [guard_unchanged(self._keys.job(name), self._mirror.jobs[name]) for name in names]
 
 
 def inherit_shadow(job: Job, old: Job | None) -> Job:
@@ -288,15 +273,13 @@ def parent_errors(
             yield JobError(field_path, f"{parent!r} already has {MAX_DEPENDENTS} dependent jobs, and can't have more")
     try:
         if len(ancestors_of(mirror, job)) > MAX_ANCESTORS:
-            yield JobError(
-                field, f"a job can have at most {MAX_ANCESTORS} ancestors (parents, their parents and so on)"
-            )
+            message = f"a job can have at most {MAX_ANCESTORS} ancestors (parents, their parents and so on)"
+            yield JobError(field, message)
     except DependencyLoopError as error:
         yield JobError(field, f"{error}: a job can't be its own parent, directly or through others")
 
 
 def _check_expected(job: Versioned[Job] | None, expect: int | None) -> None:
     if expect is not None and expect != (0 if job is None else job.revision):
-        raise EditConflictError(
-            "", "the job has changed since it was read: read it again (the ETag names its revision)"
-        )
+        fix = "read it again (the ETag names its revision)"
+        raise EditConflictError("", f"the job has changed since it was read: {fix}")

@@ -26,7 +26,7 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writing import JobError, Writer, check_startable, guard_unchanged
+from dkronpy.storage.catalog.writing import JobError, Now, Writer, check_startable, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 
 # ---- Running a job, ending an execution, deleting a job's history.
@@ -68,10 +68,9 @@ class LeaderRequestWriter(Writer):
     def _audit_trigger(self, name: str, group: int, record: TriggerRecord, source: str) -> Put:
         planned = f"for {format_rfc3339(record.at)}" if record.is_planned else ""
         detail = ": ".join(filter(None, (source, planned, record.description)))
-        action, kind = (
-            (AuditAction.USED, ObjectKind.LINK) if record.kind is Trigger.LINK else (AuditAction.RAN, ObjectKind.RUN)
-        )
-        return self._audit(record.by, action, kind, name, run=str(group), detail=detail)
+        if record.kind is Trigger.LINK:
+            return self._audit(record.by, AuditAction.USED, ObjectKind.LINK, name, run=str(group), detail=detail)
+        return self._audit(record.by, AuditAction.RAN, ObjectKind.RUN, name, run=str(group), detail=detail)
 
     async def wait_for_run(self, name: str, group: int) -> None:
         """Return once the mirror shows this run, if the store has it: as a trigger or in flight."""
@@ -85,8 +84,7 @@ class LeaderRequestWriter(Writer):
         await self.kill((name, group, 0, ""), by=by)
 
     async def count_imported(self, name: str, executions: Iterable[Execution]) -> None:
-        """Have the leader count imported runs in the job's statistics, and wait until it has. Raises
-        JobNotFoundError."""
+        """Have the leader count imported runs in the job's statistics, and wait for that. Raises JobNotFoundError."""
         kind = self._keys.imported
         for request in split_import_requests(executions):
             while True:
@@ -101,23 +99,14 @@ class LeaderRequestWriter(Writer):
     async def kill(self, execution: ExecutionKey, *, by: str) -> None:
         """Request the end of an execution in flight. If that is requested already, keep that request."""
         job, group, attempt, node = execution
-        id = execution_id(group, attempt, node)
-        await self._update(
-            self._keys.kill,
-            execution,
-            lambda old: old or KillRecord(self._now(), by),
-            lambda _, __: self._audit(by, AuditAction.ENDED, ObjectKind.RUN, job, run=id),
-        )
+        audit = self._audit_callback(by, AuditAction.ENDED, ObjectKind.RUN, job, run=execution_id(group, attempt, node))
+        await self._update(self._keys.kill, execution, lambda old: old or KillRecord(self._now(), by), audit)
 
     async def clear(self, name: str, *, by: str) -> None:
         """Request that a job's history is deleted and its counters reset. Raises JobNotFoundError."""
         self._require_job(name)
-        await self._update(
-            self._keys.clear,
-            name,
-            lambda _: ClearHistoryRecord(self._now(), by),
-            lambda _, __: self._audit(by, AuditAction.CLEARED, ObjectKind.JOB, name),
-        )
+        audit = self._audit_callback(by, AuditAction.CLEARED, ObjectKind.JOB, name)
+        await self._update(self._keys.clear, name, lambda _: ClearHistoryRecord(self._now(), by), audit)
 
 
 def _date_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
@@ -139,9 +128,8 @@ class BackfillWriter(Writer):
         changed meanwhile, write nothing and return False. `left_out` counts the fires in the range that are not run."""
         name = job.value.name
         key = self._keys.backfill(name)
-        audit = self._audit(
-            backfill.by, AuditAction.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(backfill.fires)} fires"
-        )
+        detail = f"{len(backfill.fires)} fires"
+        audit = self._audit(backfill.by, AuditAction.CREATED, ObjectKind.BACKFILL, name, detail=detail)
         guards = [guard_unchanged(self._keys.job(name), job), guard_unchanged(key, old)]
         effect = IdempotentRequest(name, str(backfill.since), left_out=dict(left_out))
         return await self._commit(guards, [Put(key, encode(backfill)), audit], effect) is not None
@@ -155,9 +143,8 @@ class BackfillWriter(Writer):
                 return old
             return msgspec.structs.replace(old, cancelled=self._now(), cancelled_by=by)
 
-        _, backfill = await self._update(
-            self._keys.backfill, name, make, lambda _, __: self._audit(by, AuditAction.ENDED, ObjectKind.BACKFILL, name)
-        )
+        audit = self._audit_callback(by, AuditAction.ENDED, ObjectKind.BACKFILL, name)
+        _, backfill = await self._update(self._keys.backfill, name, make, audit)
         return backfill
 
 
@@ -185,7 +172,7 @@ OwnerAccessCheck = Callable[[str, Link], str]
 
 
 class LinkWriter(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], requests: LeaderRequestWriter) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Now, requests: LeaderRequestWriter) -> None:
         super().__init__(store, mirror, now)
         self._requests = requests
 
@@ -209,20 +196,16 @@ class LinkWriter(Writer):
             env = validate_trigger_env(usable, current.value.parameters, spec)
             await self.ensure_secret()
             now = max(self._now(), current.value.since)
-            old = [id for id, link in self._mirror.links.get(job, {}).items() if link.value.expires <= now][
-                :_MAX_PRUNED_LINKS
-            ]
+            links = self._mirror.links.get(job, {})
+            old = [id for id, link in links.items() if link.value.expires <= now][:_MAX_PRUNED_LINKS]
             if len(self.list_for_job(job)) - len(old) >= MAX_LINKS_PER_JOB:
                 raise JobError("", f"the job has {MAX_LINKS_PER_JOB} links already: revoke some")
             id = secrets.token_hex(8)
             link = Link(now, now + spec.valid_for, spec.once, by, spec.type, spec.description, env, owner=owner)
             key = self._keys.link(job, id)
-            operations: list[Operation] = [Put(key, encode(link))]
-            operations += [Delete(self._keys.link(job, other)) for other in old]
             values = _link_values(id, link)
-            operations.append(
-                self._audit(by, AuditAction.CREATED, ObjectKind.LINK, job, detail=link.description, new=values)
-            )
+            audit = self._audit(by, AuditAction.CREATED, ObjectKind.LINK, job, detail=link.description, new=values)
+            operations = [Put(key, encode(link)), *(Delete(self._keys.link(job, other)) for other in old), audit]
             guards = [guard_unchanged(self._keys.job(job), current), Guard(key, 0)]
             if await self._commit(guards, operations, IdempotentRequest(job, id)) is not None:
                 return id, link
@@ -274,8 +257,7 @@ class LinkWriter(Writer):
             await self._update(self._keys.link, (job, id), make)
 
     def check(self, job: str, token: str, check_owner: OwnerAccessCheck) -> Link:
-        """Return the link that a token belongs to. Raises LinkNotFoundError, and LinkExpiredError if it can't be used
-        any more."""
+        """Return the link that a token belongs to. Raises LinkNotFoundError or LinkExpiredError."""
         return self._validate_token(job, token, check_owner)[1].value
 
     async def use(self, job: str, token: str, check_owner: OwnerAccessCheck) -> int:
@@ -307,9 +289,8 @@ class LinkWriter(Writer):
         if (fault := link.value.unusable_reason(self._now())) is not None:
             raise LinkExpiredError("", fault)
         if check_owner(job, link.value):  # users of a link don't learn who its owner is
-            raise LinkExpiredError(
-                "", "the link has ended with its owner's access: ask an administrator to take it over"
-            )
+            fix = "ask an administrator to take it over"
+            raise LinkExpiredError("", f"the link has ended with its owner's access: {fix}")
         return id, link
 
     async def ensure_secret(self) -> LinkSecret:
@@ -327,6 +308,5 @@ def _link_values(id: str, link: Link) -> FieldValues:
 
 
 def _build_trigger(id: str, link: Link, job: Job, now: TimeNs) -> TriggerRecord:
-    """Return the trigger for one use of a link."""
     env = build_trigger_env(job.parameters, {}, link.env)
     return TriggerRecord(now, Trigger.LINK, id, env, now, link.type, link.description)

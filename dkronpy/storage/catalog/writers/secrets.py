@@ -9,20 +9,19 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final, Protocol, TypeVar, cast
 
-import msgspec
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.model.auth.credentials import SecretRecord, unknown_secret_message
 from dkronpy.core.values.differences import Concealed, FieldValues
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writing import EditConflictError, HasDependentsError, NamedRecords, WriteHooks
+from dkronpy.storage.catalog.writing import EditConflictError, HasDependentsError, NamedRecords, Now, WriteHooks
 from dkronpy.storage.store.contract import Store
 from dkronpy.util.plain_text import MAX_LISTED_NAMES
 
@@ -65,9 +64,8 @@ class SecretCipher:
 
     def is_private(self, name: str, ciphertext: str) -> bool:
         """Return whether this server can decrypt the secret, but other servers can't."""
-        return self._can_decrypt(name, ciphertext, self._old_keys()) and not self._can_decrypt(
-            name, ciphertext, self._keys()
-        )
+        has_old_key = self._can_decrypt(name, ciphertext, self._old_keys())
+        return has_old_key and not self._can_decrypt(name, ciphertext, self._keys())
 
     def _can_decrypt(self, name: str, ciphertext: str, keys: Sequence[bytes]) -> bool:
         try:
@@ -102,8 +100,6 @@ RESTORE_KEY_HINT: Final = (
 
 
 class EncryptedRecord(Protocol):
-    """A record with encrypted secrets."""
-
     @property
     def sealed(self) -> str: ...
 
@@ -122,12 +118,7 @@ class EncryptedRecords(NamedRecords[_Record]):
     """The format that turns a record's name into the name with which its secret is encrypted (see `SecretCipher`)."""
 
     def __init__(
-        self,
-        store: Store,
-        mirror: Mirror,
-        now: Callable[[], TimeNs],
-        cipher: SecretCipher,
-        hooks: Sequence[WriteHooks] = (),
+        self, store: Store, mirror: Mirror, now: Now, cipher: SecretCipher, hooks: Sequence[WriteHooks] = ()
     ) -> None:
         super().__init__(store, mirror, now, hooks)
         self._cipher = cipher
@@ -155,18 +146,12 @@ class EncryptedRecords(NamedRecords[_Record]):
         only for secrets that no other server can read."""
 
         def with_primary_key(name: str, old: _Record | None) -> _Record | None:
-            if (
-                old is None
-                or not old.sealed
-                or self._cipher.is_current(self.secret_name_format.format(name), old.sealed)
-            ):
+            if old is None or not old.sealed or (only_private and not self._is_private(name, old)):
                 return old
-            if only_private and not self._is_private(name, old):
+            if self._cipher.is_current(self.secret_name_format.format(name), old.sealed):
                 return old
             try:
-                return msgspec.structs.replace(
-                    cast("Any", old), sealed=self._encrypt(name, self._decrypt(name, old.sealed))
-                )
+                return replace(cast("Any", old), sealed=self._encrypt(name, self._decrypt(name, old.sealed)))
             except NoKeyError:
                 return old
 
@@ -201,10 +186,9 @@ class JobSecretWriter(EncryptedRecords[SecretRecord]):
         try:
             return self._decrypt(name, record.sealed).decode()
         except NoKeyError:
+            fault = f"this server does not have the key that encrypts secret {name!r}"
             fix = f"set it again with dkron secret set {name}, {RESTORE_KEY_HINT}"
-            raise UnusableRecordError(
-                f"this server does not have the key that encrypts secret {name!r}: {fix}"
-            ) from None
+            raise UnusableRecordError(f"{fault}: {fix}") from None
 
     def faults(self) -> list[str]:
         """Return a message for each secret that this server can't read, or that only this server can read."""

@@ -18,6 +18,7 @@ from dkronpy.core.values.units import HOUR, TimeNs
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.secrets import NO_KEY_MESSAGE, EncryptedRecords, NoKeyError, SecretCipher
+from dkronpy.storage.catalog.writing import Now
 from dkronpy.storage.store.contract import Store
 
 log = logging.getLogger(__name__)
@@ -30,7 +31,7 @@ class UserWriter(EncryptedRecords[UserRecord]):
     _audited_as = ObjectKind.SESSION
     secret_name_format = "person {}"
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], cipher: SecretCipher) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Now, cipher: SecretCipher) -> None:
         super().__init__(store, mirror, now, cipher)
         self._visits: dict[str, tuple[str, ...]] = {}
         """The groups of the users that a proxy has let in since the last write, by user name."""
@@ -68,13 +69,11 @@ class UserWriter(EncryptedRecords[UserRecord]):
         """Store what the identity provider said about the user when a session began. The refresh token may be empty."""
         key = session.user_key
         encrypted = self._encrypt_token(key, session.name, refresh_token)
-        await self._update(self._kind, key, lambda old: replace(_record_from_session(session, old), sealed=encrypted))
+        await self._update(self._kind, key, lambda old: replace(_from_session(session, old), sealed=encrypted))
 
     async def ensure_for_session(self, session: WebSession) -> UserRecord:
         """Return the record of a session's user. Create it if the session comes from a release without such records."""
-        _, user = await self._update(
-            self._kind, session.user_key, lambda old: old or _record_from_session(session, None)
-        )
+        _, user = await self._update(self._kind, session.user_key, lambda old: old or _from_session(session, None))
         return user
 
     def refresh_token(self, user: UserRecord) -> str:
@@ -85,8 +84,7 @@ class UserWriter(EncryptedRecords[UserRecord]):
             return ""
 
     async def confirm(self, user: UserRecord, refresh_token: str) -> UserRecord | None:
-        """Store that the identity provider still knows a user, with the next refresh token. Return what `amend`
-        does."""
+        """Store that the identity provider still knows a user, and the next refresh token. See `amend`."""
         encrypted = self._encrypt_token(user.key, user.name, refresh_token)
         return await self.amend(user, lambda old: replace(old, confirmed=self._now(), sealed=encrypted, refused=False))
 
@@ -128,7 +126,7 @@ class UserWriter(EncryptedRecords[UserRecord]):
         return user
 
 
-def _record_from_session(session: WebSession, old: UserRecord | None) -> UserRecord:
+def _from_session(session: WebSession, old: UserRecord | None) -> UserRecord:
     return _build_record(session.user_key, session.name, session.groups, session.issuer, session.since, old)
 
 

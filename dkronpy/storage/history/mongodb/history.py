@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from ssl import PROTOCOL_TLS_CLIENT, SSLContext
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import parse_qsl
 
 from pymongo import AsyncMongoClient, IndexModel
@@ -20,13 +20,18 @@ from pymongo.errors import (
     PyMongoError,
     WriteConcernError,
 )
-from pymongo.monitoring import ServerHeartbeatListener
+from pymongo.monitoring import (
+    ServerHeartbeatFailedEvent,
+    ServerHeartbeatListener,
+    ServerHeartbeatStartedEvent,
+    ServerHeartbeatSucceededEvent,
+)
 from pymongo.uri_parser import parse_uri
 
 from dkronpy.storage.history.contract import History, HistoryError, HistoryFullError, OutputLimit, keep_whole_output
 from dkronpy.storage.history.mongodb.schema import AUDIT_INDEXES, EXTERNAL_ID_FIELD, MIGRATIONS, SPARSE_INDEXES
 from dkronpy.storage.history.mongodb.tables import MongoTables, is_acknowledged
-from dkronpy.storage.history.options import PasswordSource, use_url_password
+from dkronpy.storage.history.options import HistoryOptions, PasswordSource, use_url_password
 from dkronpy.storage.history.server import (
     CONNECT_TIMEOUT_SECONDS,
     TRANSACTION_TIMEOUT_SECONDS,
@@ -38,15 +43,6 @@ from dkronpy.storage.history.server import (
     pending_migrations,
 )
 from dkronpy.util.files.text import FileVersion, file_version
-
-if TYPE_CHECKING:
-    from pymongo.monitoring import (
-        ServerHeartbeatFailedEvent,
-        ServerHeartbeatStartedEvent,
-        ServerHeartbeatSucceededEvent,
-    )
-
-    from dkronpy.storage.history.options import HistoryOptions
 
 # ---- The client of a MongoDB server. It manages its connections itself.
 
@@ -72,9 +68,8 @@ class MongoServer:
         password, versions = await asyncio.to_thread(self._read_files)
         secrets = (password, *versions)
         if self._client is None or self._secrets != secrets:
-            load_tls_files(
-                SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS_OPTION_NAMES
-            )  # pymongo's errors don't name the file
+            # The files are checked first, because pymongo's errors don't name the file.
+            load_tls_files(SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS_OPTION_NAMES)
             outdated = self._client
             self._client = _MongoClient(self._dsn, password)
             self._secrets = secrets
@@ -197,9 +192,8 @@ class MongoHistory(ServerHistory[Database]):
                 await connection[collection].create_indexes(models)
             await connection["dkron_history"].update_one({"_id": "schema"}, {"$max": {"version": number}})
         await connection["execution"].create_index(EXTERNAL_ID_FIELD, name="by_external_id", sparse=True)
-        await connection["act"].create_indexes(
-            [IndexModel(list(fields.items()), name=name) for name, fields in AUDIT_INDEXES.items()]
-        )
+        models = [IndexModel(list(fields.items()), name=name) for name, fields in AUDIT_INDEXES.items()]
+        await connection["act"].create_indexes(models)
 
     def _tables(self, connection: Database) -> MongoTables:
         return MongoTables(connection)

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
 
 import msgspec
 from pymongo import ReplaceOne
+from pymongo.asynchronous.database import AsyncDatabase
 
 from dkronpy.core.model.auth.audit import AuditAction, AuditEvent
 from dkronpy.storage.history.contract import AuditEventWithId, AuditLog, AuditQuery
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from pymongo.asynchronous.database import AsyncDatabase
 
 # ---- The indexes of a history in MongoDB.
 
@@ -55,32 +52,26 @@ _encode: Final = msgspec.json.Encoder().encode
 _decode: Final = msgspec.json.Decoder(AuditEvent).decode
 
 
+def _exact_fields(source: AuditEvent | AuditQuery) -> dict[str, str]:
+    """Return the fields of a document that a query compares with a single value."""
+    return {"by": source.by, "action": source.action, "kind": source.kind, "origin": source.origin}
+
+
 class MongoAuditLog(AuditLog):
     def __init__(self, database: AsyncDatabase[dict[str, Any]]) -> None:
         self._collection = database["act"]
 
     async def write(self, events: Mapping[str, AuditEvent]) -> None:
-        documents = [
-            {
-                "_id": id,
-                "by": event.by,
-                "action": event.action,
-                "kind": event.kind,
-                "name": event.name,
-                "origin": event.origin,
-                "record": _encode(event),
-            }
-            for id, event in events.items()
-        ]
-        await self._collection.bulk_write(
-            [ReplaceOne({"_id": document["_id"]}, document, upsert=True) for document in documents], ordered=False
-        )
+        operations: list[ReplaceOne[dict[str, Any]]] = []
+        for id, event in events.items():
+            document = {"_id": id, **_exact_fields(event), "name": event.name, "record": _encode(event)}
+            operations.append(ReplaceOne({"_id": id}, document, upsert=True))
+        await self._collection.bulk_write(operations, ordered=False)
 
     async def list_newest(self, query: AuditQuery, limit: int) -> Sequence[AuditEventWithId]:
-        exact_fields = {"by": query.by, "action": query.action, "kind": query.kind, "origin": query.origin}
         id_range = {"$gte": query.since} | ({"$lt": query.before} if query.before else {})
         conditions: list[dict[str, Any]] = [{"_id": id_range}]
-        conditions += [{field: value} for field, value in exact_fields.items() if value]
+        conditions += [{field: value} for field, value in _exact_fields(query).items() if value]
         if query.names:
             conditions.append({"name": {"$in": list(query.names)}})
         if query.allowed is not None:

@@ -7,32 +7,28 @@ from __future__ import annotations
 
 import uuid
 from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 from pymongo import ReplaceOne, UpdateOne
+from pymongo.asynchronous.cursor import AsyncCursor
+from pymongo.asynchronous.database import AsyncDatabase
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history.contract import DayCount
+from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
 from dkronpy.storage.history.mongodb.schema import EXTERNAL_ID_FIELD, MongoAuditLog
 from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds
-from dkronpy.storage.history.tables import DayChange, Extent, Piece, Tables
+from dkronpy.storage.history.tables import DayChange, Extent, Piece, States, Tables
 
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-
-    from pymongo.asynchronous.cursor import AsyncCursor
-    from pymongo.asynchronous.database import AsyncDatabase
-
-    from dkronpy.storage.history.contract import ExecutionQuery, PagePosition
-
-    Database = AsyncDatabase[dict[str, Any]]
-    Document = dict[str, Any]
+Database = AsyncDatabase[dict[str, Any]]
+Document = dict[str, Any]
+_SortOrder = Sequence[tuple[str, int]] | None
 
 _QUERY_SORT: Final = [("grp", -1), ("attempt", -1), ("node", 1), ("job", 1)]
 _REMEMBERED_WRITES_PER_DAY: Final = 50
@@ -53,9 +49,7 @@ class MongoTables(Tables):
         self._statistics = database["figures"]
         self.audit_log = MongoAuditLog(database)
 
-    async def _find_executions(
-        self, conditions: Mapping[str, Any], order: Sequence[tuple[str, int]] | None = None, limit: int = 0
-    ) -> list[Execution]:
+    async def _find_executions(self, conditions: Document, order: _SortOrder = None, limit: int = 0) -> list[Execution]:
         cursor = self._execution.find(conditions, ["record"]).limit(limit)
         return [_decode(document["record"]) for document in await _fetch_sorted(cursor, order)]
 
@@ -87,12 +81,12 @@ class MongoTables(Tables):
         try:
             await self._execution.bulk_write(operations, ordered=False)
         except BulkWriteError as error:
-            # If the stored record must stay, the upsert tries to insert a second one with its key.
-            if not is_acknowledged(error) or any(
-                write_error["code"] != _DUPLICATE_KEY_CODE for write_error in error.details["writeErrors"]
-            ):
+            if not is_acknowledged(error):
                 raise
             for write_error in error.details["writeErrors"]:
+                # If the stored record must stay, the upsert tries to insert a second record with its key.
+                if write_error["code"] != _DUPLICATE_KEY_CODE:
+                    raise
                 uncounted.pop(executions[int(write_error["index"])].key, None)
         if uncounted:
             await self._update_day_counters(write_id, uncounted.values())
@@ -109,8 +103,7 @@ class MongoTables(Tables):
             await self._execution.update_many({"uncounted.write": write_id}, {"$unset": {"uncounted": 1}})
 
     async def _update_day_counters(self, write_id: str, changes: Iterable[list[list[Any]]]) -> None:
-        """Add a write's changes, each [date, successes, failures], to the daily counters that don't include them
-        yet."""
+        """Add a write's changes, each [date, successes, failures], to the daily counters that still lack them."""
         success: Counter[str] = Counter()
         failed: Counter[str] = Counter()
         for days in changes:
@@ -197,14 +190,10 @@ class MongoTables(Tables):
         await self._output.update_one(unchanged, {"$set": grown})
 
     async def insert_pieces(self, pieces: Sequence[tuple[ExecutionKey, int, bytes]]) -> None:
-        operations = [
-            UpdateOne(
-                {"_id": _piece_id(key, start)},
-                {"$setOnInsert": {"run": _id(key), "start": start, "stop": start + len(data), "data": data}},
-                upsert=True,
-            )
-            for key, start, data in pieces
-        ]
+        operations: list[UpdateOne] = []
+        for key, start, data in pieces:
+            piece = {"run": _id(key), "start": start, "stop": start + len(data), "data": data}
+            operations.append(UpdateOne({"_id": _piece_id(key, start)}, {"$setOnInsert": piece}, upsert=True))
         await self._output.bulk_write(operations, ordered=False)
 
     async def trim(self, key: ExecutionKey, kept_from: int) -> None:
@@ -232,11 +221,8 @@ class MongoTables(Tables):
         return [DayCount(document["_id"], document["success"], document["failed"]) for document in documents]
 
     async def count_ended(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
-        conditions = {
-            "job": {"$in": list(jobs)},
-            "state": _any_of(ENDED_STATES),
-            "ended": {"$gte": since, "$lte": until},
-        }
+        ended = {"$gte": since, "$lte": until}
+        conditions = {"job": {"$in": list(jobs)}, "state": _any_of(ENDED_STATES), "ended": ended}
         cursor = self._execution.find(conditions, {"ended": 1, "state": 1, "_id": 0})
         return [(document["ended"], State(document["state"]), 1) async for document in cursor]
 
@@ -261,10 +247,8 @@ class MongoTables(Tables):
         return [_decode_statistics(document["record"]) for document in await _fetch_sorted(cursor, [("_id", 1)])]
 
     async def put_statistics(self, statistics: Sequence[JobStatistics]) -> None:
-        operations: list[ReplaceOne[Document]] = [
-            ReplaceOne({"_id": record.job}, {"_id": record.job, "record": _encode_statistics(record)}, upsert=True)
-            for record in statistics
-        ]
+        documents: list[Document] = [{"_id": record.job, "record": _encode_statistics(record)} for record in statistics]
+        operations = [ReplaceOne({"_id": document["_id"]}, document, upsert=True) for document in documents]
         await self._statistics.bulk_write(operations, ordered=False)
 
     async def remove_statistics(self, job: str) -> None:
@@ -277,7 +261,7 @@ class MongoTables(Tables):
         documents = await _fetch_sorted(cursor, [("job", 1)])
         return documents[0]["job"] if documents else None
 
-    async def nth_group(self, job: str, states: Collection[State], number: int) -> int | None:
+    async def nth_group(self, job: str, states: States, number: int) -> int | None:
         groups: set[int] = set()
         async with self._execution.find({"job": job, "state": _any_of(states)}, ["grp"]).sort([("grp", -1)]) as cursor:
             async for document in cursor:
@@ -286,27 +270,21 @@ class MongoTables(Tables):
                     return document["grp"]
         return None
 
-    async def oldest_keys(
-        self, job: str, states: Collection[State] | None, until: int, limit: int
-    ) -> list[ExecutionKey]:
+    async def oldest_keys(self, job: str, states: States | None, until: int, limit: int) -> list[ExecutionKey]:
         conditions: Document = {"job": job, "grp": {"$lte": until}}
         if states is not None:
             conditions["state"] = _any_of(states)
         return await self._find_keys(conditions, "grp", limit)
 
-    async def keys_ended_before(
-        self, job: str, states: Collection[State], before: TimeNs, limit: int
-    ) -> list[ExecutionKey]:
+    async def keys_ended_before(self, job: str, states: States, before: TimeNs, limit: int) -> list[ExecutionKey]:
         return await self._find_keys({"job": job, "state": _any_of(states), "ended": {"$lt": before}}, "ended", limit)
 
     async def _find_keys(self, conditions: Document, order: str, limit: int) -> list[ExecutionKey]:
         cursor = self._execution.find(conditions, ["job", "grp", "attempt", "node"]).limit(limit)
-        return [
-            (document["job"], document["grp"], document["attempt"], document["node"])
-            for document in await _fetch_sorted(cursor, [(order, 1)])
-        ]
+        documents = await _fetch_sorted(cursor, [(order, 1)])
+        return [(document["job"], document["grp"], document["attempt"], document["node"]) for document in documents]
 
-    async def first_end(self, job: str, states: Collection[State]) -> TimeNs | None:
+    async def first_end(self, job: str, states: States) -> TimeNs | None:
         conditions: Document = {"job": job, "state": _any_of(states), "ended": {"$ne": None}}
         documents = await _fetch_sorted(self._execution.find(conditions, ["ended"]).limit(1), [("ended", 1)])
         return documents[0]["ended"] if documents else None
@@ -333,12 +311,11 @@ def is_acknowledged(error: WriteConcernError | BulkWriteError) -> bool:
     return isinstance(error, BulkWriteError) and not error.details.get("writeConcernErrors")
 
 
-async def _fetch_sorted(cursor: AsyncCursor[Document], order: Sequence[tuple[str, int]] | None) -> list[Document]:
+async def _fetch_sorted(cursor: AsyncCursor[Document], order: _SortOrder) -> list[Document]:
     return await (cursor.sort(list(order)) if order else cursor).to_list()
 
 
 def execution_document(execution: Execution) -> Document:
-    """Return the document for the collection `execution`."""
     document: Document = {
         "_id": _id(execution.key),
         "job": execution.job,
@@ -379,7 +356,7 @@ def _overlap_filter(key: ExecutionKey, begin: int, end: int) -> Document:
     return {"run": _id(key), "start": {"$lt": end}, "stop": {"$gt": begin}}
 
 
-def _any_of(states: Collection[State]) -> Document:
+def _any_of(states: States) -> Document:
     return {"$in": [state.value for state in states]}
 
 

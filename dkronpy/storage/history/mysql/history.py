@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
+from collections.abc import Collection
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 import asyncmy
@@ -21,7 +22,7 @@ from dkronpy.storage.history.mysql.schema import (
     MIGRATIONS,
     RUNS_VIEW_SQL,
 )
-from dkronpy.storage.history.options import PasswordSource, use_url_password
+from dkronpy.storage.history.options import HistoryOptions, PasswordSource, use_url_password
 from dkronpy.storage.history.server import (
     CONNECT_TIMEOUT_SECONDS,
     NO_PRIMARY_KEY_WARNING,
@@ -34,11 +35,6 @@ from dkronpy.storage.history.server import (
 )
 from dkronpy.storage.history.sql.statements import PARAMETER_PATTERN, Columns, Parameters, RowByRowConnection, Rows
 from dkronpy.storage.history.sql.tables import SqlTables
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from dkronpy.storage.history.options import HistoryOptions
 
 log = logging.getLogger(__name__)
 

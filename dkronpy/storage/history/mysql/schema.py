@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-# ---- The tables of a history in MySQL or MariaDB.
-
 MIGRATIONS: Final = (
     # The tables of SQLite's newest schema (`sqlite/schema.py`). Texts are stored as UTF-8 and compared byte by byte.
     # MySQL can't roll back CREATE TABLE, so each statement can be repeated.
@@ -35,9 +33,7 @@ MIGRATIONS: Final = (
             data MEDIUMBLOB NOT NULL,
             PRIMARY KEY (job, grp, attempt, node, start)
         ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC""",
-        """CREATE TABLE IF NOT EXISTS job (
-            job VARBINARY(256) PRIMARY KEY, folded BIGINT NOT NULL
-        ) ENGINE = InnoDB""",
+        "CREATE TABLE IF NOT EXISTS job (job VARBINARY(256) PRIMARY KEY, folded BIGINT NOT NULL) ENGINE = InnoDB",
         """CREATE TABLE IF NOT EXISTS day (
             date VARBINARY(10) PRIMARY KEY, success BIGINT NOT NULL, failed BIGINT NOT NULL
         ) ENGINE = InnoDB""",

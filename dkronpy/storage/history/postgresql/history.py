@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager
 from functools import lru_cache
 from ssl import PROTOCOL_TLS_CLIENT, SSLContext
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import parse_qsl, urlencode
 
 import asyncpg
 from asyncpg import Connection
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import Execution
 from dkronpy.storage.history.contract import History, HistoryError, HistoryFullError, OutputLimit, keep_whole_output
-from dkronpy.storage.history.options import PasswordSource, use_url_password
+from dkronpy.storage.history.options import HistoryOptions, PasswordSource, use_url_password
 from dkronpy.storage.history.postgresql.schema import find_missing_changes
 from dkronpy.storage.history.server import HistoryUnavailableError, ServerHistory, add_tls_hint, load_tls_files
 from dkronpy.storage.history.sql.indexed_tables import IndexedTables
@@ -28,13 +30,7 @@ from dkronpy.storage.history.sql.tables import (
     piece_rows,
     same_key,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
-    from dkronpy.core.model.nodes.messages import ExecutionKey
-    from dkronpy.core.model.runs.execution import Execution
-    from dkronpy.storage.history.options import HistoryOptions
+from dkronpy.storage.history.tables import ExecutionsByKey
 
 # ---- The history's SQL in PostgreSQL's dialect.
 
@@ -70,9 +66,8 @@ class PostgresConnection(SqlConnection):
     async def insert_returning(self, table: str, columns: Columns, rows: Rows, clauses: str) -> Rows:
         """Insert rows with `clauses` at the end of the statement. Return the rows of its RETURNING clause."""
         source, parameters = self.inline_table(columns, rows)
-        return await self.fetch(
-            f"INSERT INTO {table} ({', '.join(columns)}) SELECT * FROM {source} {clauses}", **parameters
-        )
+        statement = f"INSERT INTO {table} ({', '.join(columns)}) SELECT * FROM {source} {clauses}"
+        return await self.fetch(statement, **parameters)
 
     async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
         source, parameters = self.inline_table(columns, rows)
@@ -93,8 +88,6 @@ def number_parameters(statement: str) -> tuple[str, tuple[str, ...]]:
 
 # ---- A history's tables in PostgreSQL, which inserts new rows without reading first.
 
-_RETURNING_KEY_SQL = f"RETURNING {', '.join(KEY_COLUMNS)}"
-
 
 class PostgresTables(IndexedTables):
     words_contain = PostgresConnection.contains
@@ -103,38 +96,31 @@ class PostgresTables(IndexedTables):
         super().__init__(connection, indexed=indexed)
         self._postgres = connection
 
-    async def insert_new(
-        self, executions: Sequence[Execution]
-    ) -> tuple[set[ExecutionKey], dict[ExecutionKey, Execution]]:
-        rows = await self._postgres.insert_returning(
-            "execution",
-            EXECUTION_COLUMNS,
-            execution_rows(executions),
-            f"ON CONFLICT (job, grp, attempt, node) DO NOTHING {_RETURNING_KEY_SQL}",
-        )
-        added: set[ExecutionKey] = set(map(tuple, rows))
+    async def insert_new(self, executions: Sequence[Execution]) -> tuple[set[ExecutionKey], ExecutionsByKey]:
+        unless_stored = "ON CONFLICT (job, grp, attempt, node) DO NOTHING"
+        added = await self._insert("execution", EXECUTION_COLUMNS, execution_rows(executions), unless_stored)
         await self._put_external(execution for execution in executions if execution.key in added)
         others = [e.key for e in executions if e.key not in added] if len(added) < len(executions) else ()
         return added, await self.get_executions(others)
 
     async def begin_outputs(self, pieces: Sequence[tuple[ExecutionKey, int, bytes]]) -> set[ExecutionKey]:
-        new = f"WHERE (SELECT max(o.start) FROM output AS o WHERE {same_key('o')}) IS NULL"
-        rows = await self._postgres.insert_returning(
-            "output", OUTPUT_COLUMNS, piece_rows(pieces), f"{new} {_RETURNING_KEY_SQL}"
-        )
-        return set(map(tuple, rows))
+        unless_stored = f"WHERE (SELECT max(o.start) FROM output AS o WHERE {same_key('o')}) IS NULL"
+        return await self._insert("output", OUTPUT_COLUMNS, piece_rows(pieces), unless_stored)
+
+    async def _insert(self, table: str, columns: Columns, rows: Rows, condition: str) -> set[ExecutionKey]:
+        """Insert the rows that `condition` allows, and return their keys."""
+        clauses = f"{condition} RETURNING {', '.join(KEY_COLUMNS)}"
+        return set(map(tuple, await self._postgres.insert_returning(table, columns, rows, clauses)))
 
 
 # ---- Connections to a PostgreSQL server, or to a pooler such as PgBouncer in front of it.
 
-_CONNECTION_PARAMETERS: Final = frozenset(
-    [
-        *("host", "port", "user", "password", "passfile", "dbname", "database", "service", "servicefile"),
-        *("sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword", "sslcrl", "sslnegotiation"),
-        *("ssl_min_protocol_version", "ssl_max_protocol_version", "target_session_attrs", "krbsrvname", "gsslib"),
-        *("application_name", "options"),
-    ]
-)
+_CONNECTION_PARAMETERS: Final = {
+    *("host", "port", "user", "password", "passfile", "dbname", "database", "service", "servicefile"),
+    *("sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword", "sslcrl", "sslnegotiation"),
+    *("ssl_min_protocol_version", "ssl_max_protocol_version", "target_session_attrs", "krbsrvname", "gsslib"),
+    *("application_name", "options"),
+}
 """The URL parameters that configure the connection. All other parameters are settings of the session."""
 _OPTION_PATTERN: Final = re.compile(r"\s*(?:-c\s*|--)([\w.-]+)=((?:\\.|[^\\\s])*)\s*")
 """Matches one setting in the URL parameter `options`."""
@@ -153,10 +139,8 @@ class PostgresServer:
     def __init__(self, dsn: str, password: PasswordSource) -> None:
         self._dsn, settings = split_session_settings(dsn)
         self._files = dict(parse_qsl(self._dsn.partition("?")[2]))
-        values = ", ".join(
-            f"({_quote_literal(name)}, {_quote_literal(value)})"
-            for name, value in (_PLANNER_SETTINGS | settings).items()
-        )
+        settings = _PLANNER_SETTINGS | settings
+        values = ", ".join(f"({_quote_literal(name)}, {_quote_literal(value)})" for name, value in settings.items())
         self._settings = f"FROM (VALUES {values}) AS setting (name, value)"
         self._password = password
         self.is_pooled = False
@@ -187,9 +171,8 @@ class PostgresServer:
         # Check the files first: asyncpg's errors don't name the file, and a hanging file would block the event loop.
         await asyncio.to_thread(load_tls_files, SSLContext(PROTOCOL_TLS_CLIENT), self._files)
         password = await asyncio.to_thread(self._password)
-        return await asyncpg.connect(
-            self._dsn, password=password, server_settings={"application_name": "dkronpy"}, **options
-        )
+        settings = {"application_name": "dkronpy"}
+        return await asyncpg.connect(self._dsn, password=password, server_settings=settings, **options)
 
 
 def split_session_settings(dsn: str) -> tuple[str, dict[str, str]]:

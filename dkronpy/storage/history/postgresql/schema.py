@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import asyncpg
+from asyncpg import Connection
 
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.history.server import NO_PRIMARY_KEY_WARNING, NO_VIEW_WARNING, pending_migrations
-
-if TYPE_CHECKING:
-    from asyncpg import Connection
 
 log = logging.getLogger(__name__)
 
@@ -192,8 +190,7 @@ _INSPECT_SCHEMA_SQL: Final = """SELECT
 
 
 class SchemaChange(NamedTuple):
-    """A change of the schema. A change with a `warning` is optional: if the database rejects it, that is only
-    logged."""
+    """A change of the schema. With a `warning` it is optional: if the database rejects it, that is only logged."""
 
     script: str
     warning: str = ""

@@ -11,19 +11,23 @@ writes. The block is rebuilt later. Empty `data` marks a block whose outputs are
 from __future__ import annotations
 
 from bisect import bisect_left
-from typing import TYPE_CHECKING, ClassVar, Final
+from collections.abc import Collection
+from typing import ClassVar, Final
 
 from dkronpy.storage.history.output import join_pieces
 from dkronpy.storage.history.rules import MAX_INT64, MIN_INT64, RAN_STATES
-from dkronpy.storage.history.sql.statements import Columns, extract_words, possible_spans, word_parts
+from dkronpy.storage.history.sql.statements import (
+    Columns,
+    Rows,
+    Span,
+    SqlConnection,
+    extract_words,
+    possible_spans,
+    word_parts,
+)
 from dkronpy.storage.history.sql.tables import SqlTables, group_by_output
 from dkronpy.storage.history.tables import IndexProgress
 from dkronpy.storage.history.text import Needle
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from dkronpy.storage.history.sql.statements import Rows, Span, SqlConnection
 
 MIN_BLOCK_RUNS: Final = 256
 RUNS_PER_TRANSACTION: Final = 8 * MIN_BLOCK_RUNS
@@ -68,12 +72,11 @@ class IndexedTables(SqlTables):
         return possible_spans(blocks, last, until), last
 
     async def update_text_index(self, progress: IndexProgress) -> tuple[IndexProgress, bool]:
-        """Rebuild invalidated blocks first. Then build blocks for new runs, and merge blocks whose runs were
-        deleted."""
+        """Rebuild invalidated blocks first. Then build blocks for new runs, and merge blocks that have lost runs."""
         if not self.indexed:
             return progress, False
         invalidated = await self._find_block("min(upto)", "data IS NULL AND upto > :position", progress.rebuilt_until)
-        if invalidated is not None:
+        if invalidated != MIN_INT64:
             above = await self._find_block("max(upto)", "upto < :position", invalidated)
             filled = await self._build_blocks(above, invalidated, await self._oldest_runs(above, invalidated))
             return progress._replace(rebuilt_until=filled), True
@@ -87,7 +90,7 @@ class IndexedTables(SqlTables):
     async def invalidate_blocks(self, groups: Collection[int]) -> None:
         """Invalidate the blocks that contain these run ids."""
         newest = await self._find_block("max(upto)", "upto > :position", MIN_INT64)
-        late = {group for group in groups if newest is not None and group <= newest}
+        late = {group for group in groups if group <= newest}
         for group in late:
             await self._sql.fetch(
                 "UPDATE output_words SET data = NULL WHERE data IS NOT NULL "
@@ -98,33 +101,27 @@ class IndexedTables(SqlTables):
     async def _merge_sparse_blocks(self, position: int) -> int:
         """Merge the next blocks from `position` on if half of their runs were deleted. Return where to continue."""
         number = 2 * RUNS_PER_TRANSACTION // MIN_BLOCK_RUNS
-        rows = await self._sql.fetch(
-            "SELECT upto FROM output_words WHERE upto >= :position ORDER BY upto LIMIT :limit",
-            position=position,
-            limit=number + 1,
-        )
+        statement = "SELECT upto FROM output_words WHERE upto >= :position ORDER BY upto LIMIT :limit"
+        rows = await self._sql.fetch(statement, position=position, limit=number + 1)
         if len(rows) <= number:
             return MIN_INT64
         above = rows[0][0]
         upto = rows[-1][0]
-        left = await self._sql.fetch(
-            f"SELECT count(*) FROM ({self._runs_sql()}) AS runs", above=above, upto=upto, limit=RUNS_PER_TRANSACTION
-        )
+        statement = f"SELECT count(*) FROM ({self._runs_sql()}) AS runs"
+        left = await self._sql.fetch(statement, above=above, upto=upto, limit=RUNS_PER_TRANSACTION)
         if left[0][0] < RUNS_PER_TRANSACTION:
             await self._build_blocks(above, upto, await self._oldest_runs(above, upto))
         return upto
 
-    async def _find_block(self, column: str, condition: str, position: int) -> int | None:
-        return (await self._sql.fetch(f"SELECT {column} FROM output_words WHERE {condition}", position=position))[0][0]
+    async def _find_block(self, column: str, condition: str, position: int) -> int:
+        """Return the `upto` that the SQL selects, or `MIN_INT64`, which precedes all runs, if there is no block."""
+        [(upto,)] = await self._sql.fetch(f"SELECT {column} FROM output_words WHERE {condition}", position=position)
+        return MIN_INT64 if upto is None else upto
 
-    async def _oldest_runs(self, above: int | None, upto: int, limit: int | None = None) -> Rows:
+    async def _oldest_runs(self, above: int, upto: int, limit: int | None = None) -> Rows:
         """Return the id and the job of the oldest runs in (above, upto], by default `RUNS_PER_TRANSACTION` of them."""
-        return await self._sql.fetch(
-            f"{self._runs_sql()} ORDER BY grp LIMIT :limit",
-            above=_lower_bound(above),
-            upto=upto,
-            limit=limit or RUNS_PER_TRANSACTION,
-        )
+        statement = f"{self._runs_sql()} ORDER BY grp LIMIT :limit"
+        return await self._sql.fetch(statement, above=above, upto=upto, limit=limit or RUNS_PER_TRANSACTION)
 
     def _runs_sql(self) -> str:
         """Return the statement that lists the oldest runs of each state in (:above, :upto]."""
@@ -134,18 +131,16 @@ class IndexedTables(SqlTables):
             for n, state in enumerate(RAN_STATES)
         )
 
-    async def _build_blocks(self, above: int | None, upto: int, runs: Rows) -> int:
-        """Build blocks for `runs`, the oldest runs in (above, upto], in place of the old blocks. Return the last
-        `upto`."""
+    async def _build_blocks(self, above: int, upto: int, runs: Rows) -> int:
+        """Replace the blocks for `runs`, the oldest runs in (above, upto]. Return the last new block's `upto`."""
         if len(runs) == RUNS_PER_TRANSACTION:
             # The limit may have cut off rows with the last id. Leave that id out, or if it is the only id, read on.
             last = runs[-1][0]
             upto = max((group for group, _ in runs if group < last), default=last)
-            runs = (
-                await self._oldest_runs(above, last, MAX_INT64)
-                if upto == last
-                else [run for run in runs if run[0] <= upto]
-            )
+            if upto == last:
+                runs = await self._oldest_runs(above, last, MAX_INT64)
+            else:
+                runs = [run for run in runs if run[0] <= upto]
         count = max(len(runs) // MIN_BLOCK_RUNS, 1)
         blocks = sorted({*(runs[len(runs) * n // count][0] for n in range(1, count)), upto})
         jobs = {job for _, job in runs}
@@ -157,21 +152,17 @@ class IndexedTables(SqlTables):
         block_rows: list[tuple[int, bytes]] = []
         for lower, end, block_texts in zip([above, *blocks], blocks, texts, strict=False):
             whole = [text for text in block_texts if text is not None]
-            words = (
-                extract_words(whole)
-                if len(whole) == len(block_texts)
-                else await self._extract_words_of_long_outputs(jobs, lower, end)
-            )
+            if len(whole) == len(block_texts):
+                words = extract_words(whole)
+            else:
+                words = await self._extract_words_of_long_outputs(jobs, lower, end)
             block_rows.append((end, words if len(words) <= _MAX_WORD_BYTES_PER_RUN * (len(block_texts) + 1) else b""))
-        await self._sql.fetch(
-            "DELETE FROM output_words WHERE upto > :above AND upto <= :upto", above=_lower_bound(above), upto=upto
-        )
+        await self._sql.fetch("DELETE FROM output_words WHERE upto > :above AND upto <= :upto", above=above, upto=upto)
         await self._sql.upsert("output_words", _BLOCK_COLUMNS, ("upto",), block_rows)
         return upto
 
-    async def _extract_words_of_long_outputs(self, jobs: Collection[str], above: int | None, upto: int) -> bytes:
-        """Return the words of outputs that are long or have several pieces, or nothing if they are too long to
-        index."""
+    async def _extract_words_of_long_outputs(self, jobs: Collection[str], above: int, upto: int) -> bytes:
+        """Return the words of outputs that are long or have several pieces, or nothing if they are too long."""
         sizes = await self._select_pieces("length(data)", jobs, above, upto)
         if sum(size for (size,) in sizes) > _MAX_AVERAGE_PIECE_BYTES * len(sizes):
             return b""
@@ -179,19 +170,11 @@ class IndexedTables(SqlTables):
         outputs = group_by_output(await self._select_pieces(columns, jobs, above, upto)).values()
         return extract_words(text for output in outputs for _, text in join_pieces(output, 0, MAX_INT64))
 
-    async def _select_pieces(self, columns: str, jobs: Collection[str], above: int | None, upto: int) -> Rows:
+    async def _select_pieces(self, columns: str, jobs: Collection[str], above: int, upto: int) -> Rows:
         """Select `columns` from the pieces of the jobs' outputs in (above, upto]."""
         if not jobs:
             return []
         source, parameters = self._sql.inline_table({"job": str}, [(job,) for job in jobs])
-        return await self._sql.fetch(
-            f"SELECT {columns} FROM {source} {self._sql.join} output ON output.job = wanted.job "
-            "AND output.grp > :above AND output.grp <= :upto",
-            **parameters,
-            above=_lower_bound(above),
-            upto=upto,
-        )
-
-
-def _lower_bound(above: int | None) -> int:
-    return MIN_INT64 if above is None else above
+        in_range = "output.job = wanted.job AND output.grp > :above AND output.grp <= :upto"
+        statement = f"SELECT {columns} FROM {source} {self._sql.join} output ON {in_range}"
+        return await self._sql.fetch(statement, **parameters, above=above, upto=upto)

@@ -5,22 +5,17 @@ from __future__ import annotations
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import Any, ClassVar, Final
 
 import msgspec
 
 from dkronpy.core.model.auth.audit import AuditAction, AuditEvent
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.contract import AuditEventWithId, AuditLog, AuditQuery
+from dkronpy.storage.history.contract import AuditEventWithId, AuditLog, AuditQuery, ExecutionQuery, PagePosition
 from dkronpy.storage.history.rules import ENDED_STATES, group_bounds, split_by_job
 from dkronpy.storage.history.text import Needle
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from dkronpy.storage.history.contract import ExecutionQuery, PagePosition
 
 # ---- A connection to an SQL database, and the differences in its dialect.
 
@@ -68,8 +63,7 @@ class SqlConnection(ABC):
 
     @abstractmethod
     def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
-        """Return the condition that a column has one of these texts, of which there may be thousands, and its
-        parameters."""
+        """Return the SQL condition, with its parameters, that a column has one of up to thousands of `values`."""
 
     @abstractmethod
     async def insert(self, table: str, columns: Columns, rows: Rows, conflict_clause: str) -> None:
@@ -110,15 +104,8 @@ class RowByRowConnection(SqlConnection):
 
 # ---- The audit log, in the table `act`.
 
-_AUDIT_COLUMNS: Final[Columns] = {
-    "id": str,
-    "who": str,
-    "action": str,
-    "kind": str,
-    "name": str,
-    "origin": str,
-    "record": bytes,
-}
+_AUDIT_TEXT_COLUMNS: Final = ("id", "who", "action", "kind", "name", "origin")
+_AUDIT_COLUMNS: Final[Columns] = {**dict.fromkeys(_AUDIT_TEXT_COLUMNS, str), "record": bytes}
 _MAX_INDEXED_CHARS: Final = 250
 """The searchable columns are cut to this length. The column `record` has the whole event."""
 _MAX_PRUNED_EVENTS: Final = 2000
@@ -155,15 +142,13 @@ class SqlAuditLog(AuditLog):
             parameters |= names
         if query.allowed is not None:
             conditions.append(f"action {'<>' if query.allowed else '='} '{AuditAction.REFUSED}'")
-        rows = await self._sql.fetch(
-            f"SELECT id, record FROM act WHERE {' AND '.join(conditions)} ORDER BY id DESC LIMIT :limit", **parameters
-        )
+        statement = f"SELECT id, record FROM act WHERE {' AND '.join(conditions)} ORDER BY id DESC LIMIT :limit"
+        rows = await self._sql.fetch(statement, **parameters)
         return [(column_text(id), _decode(record)) for id, record in rows]
 
     async def prune(self, before: str) -> None:
-        rows = await self._sql.fetch(
-            "SELECT id FROM act WHERE id < :before ORDER BY id LIMIT :limit", before=before, limit=_MAX_PRUNED_EVENTS
-        )
+        statement = "SELECT id FROM act WHERE id < :before ORDER BY id LIMIT :limit"
+        rows = await self._sql.fetch(statement, before=before, limit=_MAX_PRUNED_EVENTS)
         if rows:
             await self._sql.fetch("DELETE FROM act WHERE id <= :last", last=column_text(rows[-1][0]))
 
@@ -214,7 +199,7 @@ def page_statements(
 
 def count_statement(sql: SqlConnection, query: ExecutionQuery) -> Statement:
     """Return the statement that counts the matching executions, in an index that holds no records."""
-    conditions, parameters = _job_and_node_conditions(sql, query)
+    conditions, parameters = _name_conditions(sql, query)
     index = sql.hint(_choose_index(split_by_job(query)[0]) or "by_job_state")
     states = query.states
     ranged = query.group is not None or query.since is not None or query.until is not None
@@ -230,9 +215,7 @@ def count_statement(sql: SqlConnection, query: ExecutionQuery) -> Statement:
     return f"SELECT count(*) FROM execution{index} WHERE {' AND '.join(conditions)}", parameters
 
 
-def _job_and_node_conditions(
-    sql: SqlConnection, query: ExecutionQuery, number: int = 0
-) -> tuple[list[str], Parameters]:
+def _name_conditions(sql: SqlConnection, query: ExecutionQuery, number: int = 0) -> tuple[list[str], Parameters]:
     """Return the conditions on the job and the node. `number` makes the job's parameter unique within a union."""
     conditions: list[str] = []
     parameters: Parameters = {}
@@ -275,7 +258,7 @@ def _range_statement(
     selects: list[str] = []
     values = dict(parameters)
     for number, part in enumerate(split_by_job(query)):
-        common_conditions, named = _job_and_node_conditions(sql, part, number)
+        common_conditions, named = _name_conditions(sql, part, number)
         values |= named
         index = _choose_index(part)
         hint = "" if index is None else sql.hint(index)

@@ -4,7 +4,8 @@ columns. A group is the id of a run, and a piece is one stored part of an execut
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any, Final
 
 import msgspec
 
@@ -12,25 +13,23 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import DAY, TimeNs
-from dkronpy.storage.history.contract import DayCount, PagePosition
+from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
 from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds, newest_first
 from dkronpy.storage.history.sql.statements import (
     POSITION_SQL,
     Columns,
+    Parameters,
+    Rows,
+    Span,
     SqlAuditLog,
+    SqlConnection,
     column_text,
     count_statement,
     in_states,
     page_statements,
 )
-from dkronpy.storage.history.tables import DayChange, Extent, Piece, Tables
+from dkronpy.storage.history.tables import DayChange, Extent, Piece, States, Tables
 from dkronpy.storage.history.text import Needle
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
-    from dkronpy.storage.history.contract import ExecutionQuery
-    from dkronpy.storage.history.sql.statements import Parameters, Rows, Span, SqlConnection
 
 KEY_COLUMNS: Final[Columns] = {"job": str, "grp": int, "attempt": int, "node": str}
 EXECUTION_COLUMNS: Final[Columns] = {**KEY_COLUMNS, "state": str, "ended": int, "size": int, "record": bytes}
@@ -85,9 +84,8 @@ class SqlTables(Tables):
         Its columns that are not part of the key are only there for use in `where`."""
         source, parameters = self._sql.inline_table(row_columns, list(rows))
         same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in row_columns if column in KEY_COLUMNS)
-        return await self._sql.fetch(
-            f"SELECT {columns} FROM {source} {self._sql.join} {table} ON {same}{where}", **parameters
-        )
+        statement = f"SELECT {columns} FROM {source} {self._sql.join} {table} ON {same}{where}"
+        return await self._sql.fetch(statement, **parameters)
 
     # ---- executions
 
@@ -100,11 +98,8 @@ class SqlTables(Tables):
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
         if "\0" in external_id:  # some databases reject it
             return []
-        rows = await self._sql.fetch(
-            f"SELECT record FROM external_run {self._sql.join} execution ON {same_key('execution', 'external_run')} "
-            "WHERE external_run.id = :id",
-            id=external_id,
-        )
+        joined = f"external_run {self._sql.join} execution ON {same_key('execution', 'external_run')}"
+        rows = await self._sql.fetch(f"SELECT record FROM {joined} WHERE external_run.id = :id", id=external_id)
         return [execution for row in rows if (execution := _decode(row[0])).reported == external_id]
 
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
@@ -162,18 +157,16 @@ class SqlTables(Tables):
         if after is not None:  # most searches end among the first executions, without the index
             until = min(until, after.group)
             spans, rest = await self.candidate_spans(text, since, until)
-        examined = 0
+        remaining = _MAX_SCANNED_EXECUTIONS
         for number, (first, last) in enumerate(spans):
             if number == _MAX_SCANNED_SPANS:
                 return candidates, await self._position_before_next(query, last)
             part = msgspec.structs.replace(query, group=None, since=first, until=last)
             for page, parameters in page_statements(self._sql, part, after, POSITION_SQL):
-                more, count, position = await self._scan_page(
-                    page, parameters, text, _MAX_SCANNED_EXECUTIONS - examined
-                )
+                more, count, position = await self._scan_page(page, parameters, text, remaining)
                 candidates += more
-                examined += count
-                if examined == _MAX_SCANNED_EXECUTIONS:
+                remaining -= count
+                if not remaining:
                     return candidates, position
         return candidates, None if rest is None else await self._position_before_next(query, rest)
 
@@ -226,22 +219,19 @@ class SqlTables(Tables):
             "= :grp LIMIT 1",
             "> :grp ORDER BY grp, attempt, node DESC LIMIT 1",
         ):
-            rows = await self._sql.fetch(
-                f"SELECT record FROM execution WHERE job = :job AND grp {condition}", job=job, grp=group
-            )
-            neighbours += [_decode(row[0]) for row in rows]
+            statement = f"SELECT record FROM execution WHERE job = :job AND grp {condition}"
+            neighbours += [_decode(row[0]) for row in await self._sql.fetch(statement, job=job, grp=group)]
         return neighbours
 
     async def previous(self, job: str, state: State, group: int) -> Execution | None:
-        rows = await self._sql.fetch(
-            f"SELECT record FROM execution{self._sql.hint('by_job_state')} WHERE job = :job AND state = '{state}' "
-            "AND grp < :grp ORDER BY grp DESC LIMIT 1",
-            job=job,
-            grp=group,
-        )
+        select = f"SELECT record FROM execution{self._sql.hint('by_job_state')} WHERE job = :job AND state = '{state}'"
+        rows = await self._sql.fetch(f"{select} AND grp < :grp ORDER BY grp DESC LIMIT 1", job=job, grp=group)
         return _decode(rows[0][0]) if rows else None
 
     # ---- output
+
+    async def _fetch_for(self, key: ExecutionKey, statement: str, **parameters: Any) -> Rows:
+        return await self._sql.fetch(statement, **dict(zip(KEY_COLUMNS, key, strict=True)), **parameters)
 
     async def last_extents(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Extent]:
         columns = "output.job, output.grp, output.attempt, output.node, start, length(data)"
@@ -249,31 +239,27 @@ class SqlTables(Tables):
         return {_key_from_row(row): Extent(row[4], row[5]) for row in rows}
 
     async def extents(self, key: ExecutionKey, begin: int, end: int) -> list[Extent]:
-        rows = await self._sql.fetch(
-            f"SELECT start, length(data) {_OVERLAP_SQL}", **_key_parameters(key), begin=begin, stop=end
-        )
+        rows = await self._fetch_for(key, f"SELECT start, length(data) {_OVERLAP_SQL}", begin=begin, stop=end)
         return [Extent(*row) for row in rows]
 
     async def pieces(self, key: ExecutionKey, begin: int, end: int) -> list[Piece]:
-        rows = await self._sql.fetch(
-            f"SELECT start, data {_OVERLAP_SQL}", **_key_parameters(key), begin=begin, stop=end
-        )
+        rows = await self._fetch_for(key, f"SELECT start, data {_OVERLAP_SQL}", begin=begin, stop=end)
         return [(start, bytes(data)) for start, data in rows]
 
     async def next_start(self, key: ExecutionKey, offset: int) -> int:
         statement = f"SELECT min(start) FROM output WHERE {_IS_KEY_SQL} AND start > :start"
-        return (await self._sql.fetch(statement, **_key_parameters(key), start=offset))[0][0]
+        return (await self._fetch_for(key, statement, start=offset))[0][0]
 
     async def append(self, key: ExecutionKey, start: int, data: bytes) -> None:
         statement = f"UPDATE output SET data = {self._sql.appended} WHERE {_IS_KEY_SQL} AND start = :start"
-        await self._sql.fetch(statement, **_key_parameters(key), start=start, data=data)
+        await self._fetch_for(key, statement, start=start, data=data)
 
     async def insert_pieces(self, pieces: Sequence[tuple[ExecutionKey, int, bytes]]) -> None:
         await self._sql.upsert("output", OUTPUT_COLUMNS, (*KEY_COLUMNS, "start"), piece_rows(pieces))
 
     async def trim(self, key: ExecutionKey, kept_from: int) -> None:
         statement = f"DELETE FROM output WHERE {_IS_KEY_SQL} AND start < :kept AND start + length(data) <= :kept"
-        await self._sql.fetch(statement, **_key_parameters(key), kept=kept_from)
+        await self._fetch_for(key, statement, kept=kept_from)
 
     async def read_tails(self, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, tuple[int, list[Piece]]]:
         columns = "output.job, output.grp, output.attempt, output.node, start, data"
@@ -281,9 +267,8 @@ class SqlTables(Tables):
         if not sizes:
             return {}
         wanted = [(*key, size - lengths[key]) for key, size in sizes.items()]
-        rows = await self._look_up(
-            columns, "output", {**KEY_COLUMNS, "begin_at": int}, wanted, f" WHERE start >= {_TAIL_START_SQL}"
-        )
+        in_tail = f" WHERE start >= {_TAIL_START_SQL}"
+        rows = await self._look_up(columns, "output", {**KEY_COLUMNS, "begin_at": int}, wanted, in_tail)
         return {key: (sizes[key], pieces) for key, pieces in group_by_output(rows).items()}
 
     # ---- counters, merge limits and statistics
@@ -295,13 +280,10 @@ class SqlTables(Tables):
 
     async def count_ended(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
         in_jobs, names = self._sql.one_of("job", jobs)
-        rows = await self._sql.fetch(
-            f"SELECT min(ended), state, count(*) FROM execution{self._sql.hint('by_age')} WHERE {in_jobs} "
-            f"AND {in_states(ENDED_STATES)} AND ended BETWEEN :since AND :until GROUP BY ended - ended % {DAY}, state",
-            **names,
-            since=since,
-            until=until,
-        )
+        select = f"SELECT min(ended), state, count(*) FROM execution{self._sql.hint('by_age')}"
+        conditions = f"{in_jobs} AND {in_states(ENDED_STATES)} AND ended BETWEEN :since AND :until"
+        statement = f"{select} WHERE {conditions} GROUP BY ended - ended % {DAY}, state"
+        rows = await self._sql.fetch(statement, **names, since=since, until=until)
         return [(time, State(column_text(state)), number) for time, state, number in rows]
 
     async def merge_limits(self, jobs: Collection[str]) -> dict[str, int]:
@@ -312,10 +294,9 @@ class SqlTables(Tables):
         await self._sql.upsert("job", _JOB_COLUMNS, ("job",), [(job, group)])
 
     async def drop_merge_limits(self, jobs: Iterable[str]) -> None:
+        statement = "DELETE FROM job WHERE job = :job AND NOT EXISTS (SELECT 1 FROM execution WHERE job = :job)"
         for job in jobs:
-            await self._sql.fetch(
-                "DELETE FROM job WHERE job = :job AND NOT EXISTS (SELECT 1 FROM execution WHERE job = :job)", job=job
-            )
+            await self._sql.fetch(statement, job=job)
 
     async def get_statistics(self, jobs: Collection[str]) -> list[JobStatistics]:
         rows = await self._look_up("record", "figures", {"job": str}, [(job,) for job in jobs])
@@ -326,12 +307,8 @@ class SqlTables(Tables):
         return [_decode_statistics(row[0]) for row in await self._sql.fetch(statement, after=after, limit=limit)]
 
     async def put_statistics(self, statistics: Sequence[JobStatistics]) -> None:
-        await self._sql.upsert(
-            "figures",
-            _STATISTICS_COLUMNS,
-            ("job",),
-            [(record.job, _encode_statistics(record)) for record in statistics],
-        )
+        rows = [(record.job, _encode_statistics(record)) for record in statistics]
+        await self._sql.upsert("figures", _STATISTICS_COLUMNS, ("job",), rows)
 
     async def remove_statistics(self, job: str) -> None:
         await self._sql.delete("figures", {"job": str}, [(job,)])
@@ -342,18 +319,12 @@ class SqlTables(Tables):
         rows = await self._sql.fetch("SELECT job FROM execution WHERE job > :after ORDER BY job LIMIT 1", after=after)
         return column_text(rows[0][0]) if rows else None
 
-    async def nth_group(self, job: str, states: Collection[State], number: int) -> int | None:
-        rows = await self._sql.fetch(
-            f"SELECT DISTINCT grp FROM execution{self._sql.hint(None)} WHERE job = :job "
-            f"AND {in_states(states)} ORDER BY grp DESC LIMIT 1 OFFSET :number",
-            job=job,
-            number=number,
-        )
+    async def nth_group(self, job: str, states: States, number: int) -> int | None:
+        select = f"SELECT DISTINCT grp FROM execution{self._sql.hint(None)} WHERE job = :job AND {in_states(states)}"
+        rows = await self._sql.fetch(f"{select} ORDER BY grp DESC LIMIT 1 OFFSET :number", job=job, number=number)
         return rows[0][0] if rows else None
 
-    async def oldest_keys(
-        self, job: str, states: Collection[State] | None, until: int, limit: int
-    ) -> list[ExecutionKey]:
+    async def oldest_keys(self, job: str, states: States | None, until: int, limit: int) -> list[ExecutionKey]:
         oldest = "grp <= :until ORDER BY grp LIMIT :limit"
         if states is None:
             statement = f"SELECT {_KEY_LIST_SQL} FROM execution WHERE job = :job AND {oldest}"
@@ -362,37 +333,32 @@ class SqlTables(Tables):
         rows = await self._sql.fetch(statement, job=job, until=until, limit=limit)
         return sorted(map(_key_from_row, rows), key=lambda key: key[1])[:limit]
 
-    async def keys_ended_before(
-        self, job: str, states: Collection[State], before: TimeNs, limit: int
-    ) -> list[ExecutionKey]:
+    async def keys_ended_before(self, job: str, states: States, before: TimeNs, limit: int) -> list[ExecutionKey]:
         statement = self._keys_by_state_sql("by_age", states, "ended < :before ORDER BY ended LIMIT :limit")
         rows = await self._sql.fetch(statement, job=job, before=before, limit=limit)
         return [_key_from_row(row) for row in rows[:limit]]
 
-    def _keys_by_state_sql(self, index: str, states: Collection[State], rest: str) -> str:
+    def _keys_by_state_sql(self, index: str, states: States, rest: str) -> str:
         """Return the statement that lists keys of a job's executions in each of `states`. `rest` ends each select."""
         select = f"SELECT {_KEY_LIST_SQL} FROM execution{self._sql.hint(index)} WHERE job = :job"
         return " UNION ALL ".join(
             f"SELECT * FROM ({select} AND state = '{state}' AND {rest}) AS s{n}" for n, state in enumerate(states)
         )
 
-    async def first_end(self, job: str, states: Collection[State]) -> TimeNs | None:
+    async def first_end(self, job: str, states: States) -> TimeNs | None:
         select = f"SELECT min(ended) FROM execution{self._sql.hint('by_age')} WHERE job = :job"
         statement = " UNION ALL ".join(f"{select} AND state = '{state}' AND ended IS NOT NULL" for state in states)
         rows = await self._sql.fetch(statement, job=job)
         return min((row[0] for row in rows if row[0] is not None), default=None)
 
     async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
-        rows = await self._sql.fetch(
+        statement = (
             "SELECT max(grp) FROM (SELECT grp, total, max(grp) OVER () AS newest FROM "
             "(SELECT grp, sum(CASE WHEN size < :most THEN size ELSE :most END) OVER (ORDER BY grp DESC) AS total "
             "FROM execution WHERE job = :job AND size > 0) AS summed) AS numbered "
-            "WHERE total > :size AND grp < newest",
-            job=job,
-            size=size,
-            most=limit,
+            "WHERE total > :size AND grp < newest"
         )
-        return rows[0][0]
+        return (await self._sql.fetch(statement, job=job, size=size, most=limit))[0][0]
 
     async def unmerged_groups(self, job: str, above: int) -> list[int]:
         select = f"SELECT grp FROM execution{self._sql.hint('by_job_state')} WHERE job = :job AND grp > :above"
@@ -401,7 +367,6 @@ class SqlTables(Tables):
 
 
 def execution_rows(executions: Iterable[Execution]) -> list[tuple[Any, ...]]:
-    """Return the rows of the table `execution`."""
     return [(*e.key, e.state.value, end_time(e), e.output_size, _encode(e)) for e in executions]
 
 
@@ -413,10 +378,6 @@ def piece_rows(pieces: Iterable[tuple[ExecutionKey, int, bytes]]) -> list[tuple[
 def _position_after_group(group: int) -> PagePosition:
     """Return the position after all executions in `group`."""
     return PagePosition(group, -1, "", "")
-
-
-def _key_parameters(key: ExecutionKey) -> Parameters:
-    return dict(zip(KEY_COLUMNS, key, strict=True))
 
 
 def _key_from_row(row: Sequence[Any]) -> ExecutionKey:

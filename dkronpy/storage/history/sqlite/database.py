@@ -1,5 +1,4 @@
-"""Gives asyncio code access to the history's SQLite file, through one thread that writes and a few threads that
-read."""
+"""Gives asyncio code access to the history's SQLite file, through one writing thread and a few reading threads."""
 
 from __future__ import annotations
 
@@ -11,10 +10,12 @@ import queue
 import sqlite3
 import threading
 import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from pathlib import Path
+from typing import Any, Generic, TypeVar
 
 import msgspec
 
@@ -27,10 +28,6 @@ from dkronpy.storage.history.sqlite.schema import (
     UNVERSIONED_OBJECTS,
 )
 from dkronpy.storage.history.text import contains_any_case
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
-    from pathlib import Path
 
 log = logging.getLogger(__name__)
 
@@ -81,8 +78,7 @@ class SqliteDatabase:
         self._freezer: sqlite3.Connection | None = None
         """The connection whose transaction keeps the file frozen."""
         self._descriptor: int | None = None
-        """The descriptor for reading the frozen file. It stays open, because closing it would release SQLite's
-        locks."""
+        """The descriptor for reading the frozen file. It stays open: closing it would release SQLite's locks."""
 
     async def open(self) -> None:
         """Connect, and update the schema to the newest version. Raises HistoryError."""
@@ -109,8 +105,7 @@ class SqliteDatabase:
         return await future
 
     async def read(self, work: Callable[[sqlite3.Connection], T]) -> T:
-        """Return the result of `work` on a snapshot of the database. Raises HistoryError, and whatever `work`
-        raises."""
+        """Return the result of `work` on a snapshot of the database. Raises HistoryError and what `work` raises."""
         self._check_open()
         return await self._loop.run_in_executor(self._pool, self._read_snapshot, work)
 
@@ -125,9 +120,8 @@ class SqliteDatabase:
         except OSError as error:
             raise _history_error(self._path, error) from error
         if moved:
-            raise HistoryDamagedError(
-                f"the history {self._path} was deleted or replaced while in use", "restart the agent"
-            )
+            fault = f"the history {self._path} was deleted or replaced while in use"
+            raise HistoryDamagedError(fault, "restart the agent")
 
     @asynccontextmanager
     async def freeze(self, query: Callable[[sqlite3.Connection], T]) -> AsyncGenerator[FrozenFile[T]]:
@@ -245,8 +239,7 @@ class SqliteDatabase:
         self._connection.close()
 
     def _commit(self, batch: Sequence[_WriterRequest]) -> Sequence[_RequestOutcome]:
-        """Run `batch` in one transaction. If that fails, retry each request alone, so that only a faulty request
-        fails."""
+        """Run `batch` in one transaction. After an error, retry each request alone, so that only a faulty one fails."""
         try:
             self._connection.execute("BEGIN IMMEDIATE")
         except sqlite3.Error as error:
@@ -334,9 +327,8 @@ def _history_error(path: Path, error: Exception) -> Exception:
     message = f"the history {path} failed: {error}"
     match error:
         case OSError():
-            translated = HistoryError(
-                f"can't open the history {path}: {error.strerror}; the agent's user must be able to write this file"
-            )
+            fix = "the agent's user must be able to write this file"
+            translated = HistoryError(f"can't open the history {path}: {error.strerror}; {fix}")
         case sqlite3.Error() if getattr(error, "sqlite_errorcode", None) in _DISK_FULL_CODES:
             translated = HistoryFullError(f"{message}; free some space on its disk")
         case sqlite3.Error() if getattr(error, "sqlite_errorcode", 0) & 0xFF in _CORRUPTION_CODES:

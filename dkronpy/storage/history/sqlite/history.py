@@ -2,27 +2,23 @@
 
 from __future__ import annotations
 
+import sqlite3
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
-from dkronpy.storage.history.contract import OutputLimit, keep_whole_output
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.storage.history.contract import History, OutputLimit, keep_whole_output
 from dkronpy.storage.history.database import DatabaseHistory
+from dkronpy.storage.history.options import HistoryOptions
 from dkronpy.storage.history.sql.indexed_tables import IndexedTables
 from dkronpy.storage.history.sql.statements import Columns, Parameters, RowByRowConnection, Rows
 from dkronpy.storage.history.sqlite.database import SqliteDatabase
 from dkronpy.storage.history.sqlite.schema import CLEAR_OLD_WRITER_SQL
+from dkronpy.storage.history.tables import DayChange, T, Work
 from dkronpy.storage.history.text import Needle
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Callable, Collection, Coroutine, Sequence
-
-    from dkronpy.core.model.runs.execution import Execution, OutputChunk
-    from dkronpy.storage.history.contract import History
-    from dkronpy.storage.history.options import HistoryOptions
-    from dkronpy.storage.history.tables import DayChange, T, Work
 
 # ---- The history's SQL in SQLite's dialect.
 
@@ -97,9 +93,6 @@ class SqliteHistory(DatabaseHistory):
 
     async def _write(self, work: Work[T]) -> T:
         return await self._database.write(on_connection(work))
-
-    async def _submit_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await self._write(lambda tables: self._record(tables, executions, chunks))
 
 
 def create(options: HistoryOptions) -> History:

@@ -4,36 +4,32 @@ writes the statistics of jobs. `store/keys.py` describes the keys, and `store/wr
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
+from dkronpy.storage.history.output import OutputSegments
 from dkronpy.storage.history.rules import day_contribution
-from dkronpy.storage.history.store.keys import DayRecord, encode_output, encode_record
+from dkronpy.storage.history.store.keys import DayRecord, ExecutionChange, HistoryKeys, encode_output, encode_record
 from dkronpy.storage.store.contract import (
     MAX_COMMIT_BYTES,
     MAX_COMMIT_PARTS,
     Delete,
     Guard,
+    Operation,
     Put,
+    Store,
     StoreConflictError,
     StoreUnavailableError,
     key_bytes,
     operation_bytes,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
-
-    from dkronpy.core.model.runs.execution import Execution, State
-    from dkronpy.storage.history.output import OutputSegments
-    from dkronpy.storage.history.store.keys import ExecutionChange, HistoryKeys
-    from dkronpy.storage.store.contract import Operation, Store, StoreEntry
-
 
 _MAX_TOTALS_BYTES = 400
 _MAX_DAY_BYTES = 80
@@ -63,13 +59,13 @@ class CommitDraft:
         indexed = self._keys.index_keys(new) if new else set[str]()
         before = self._keys.index_keys(old) if old else set[str]()
         for key in before - indexed:
-            self._delete(key)
+            self._add_operation(Delete(key))
         if new:
             self._put_record(new, self._keys.record(new.key), encode_record(new), indexed - before)
         elif old:
-            self._delete(self._keys.record(old.key))
+            self._add_operation(Delete(self._keys.record(old.key)))
             if old.state.may_have_run:
-                self._delete(self._keys.output(old.key))
+                self._add_operation(Delete(self._keys.output(old.key)))
         if old:
             self.totals[old.state] = self.totals.get(old.state, 0) - 1
             if new:
@@ -97,16 +93,16 @@ class CommitDraft:
         name = self._keys.output(key)
         if must_be_new:
             self._require_absent(name)
-        self._put(name, encode_output(segments))
+        self._add_operation(Put(name, encode_output(segments)))
         self.outputs[key] = segments
 
     def set_merge_limit(self, job: str, group: int) -> None:
         """Set the run id up to which the job's skipped and missed runs are merged. The value -1 deletes that limit."""
         key = self._keys.merge_limits_prefix + job
         if group < 0:
-            self._delete(key)
+            self._add_operation(Delete(key))
         else:
-            self._put(key, b"%d" % group)
+            self._add_operation(Put(key, b"%d" % group))
         self.merge_limits[job] = group
 
     def has_room_for(self, other: CommitDraft, max_parts: int) -> bool:
@@ -135,28 +131,21 @@ class CommitDraft:
 
     def _put_record(self, new: Execution, key: str, record: bytes, index_keys: Iterable[str]) -> None:
         """Write and count an encoded record, and add its new index keys."""
-        self._put(key, record)
+        self._add_operation(Put(key, record))
         for index_key in index_keys:
-            self._put(index_key, b"")
+            self._add_operation(Put(index_key, b""))
         self._count_day(new, 1)
         self.totals[new.state] = self.totals.get(new.state, 0) + 1
 
     def _require_absent(self, key: str) -> None:
-        """Let the commit fail if this key exists."""
         if key not in self.guards:
             self.guards.add(key)
             self.size += key_bytes(key)
 
-    def _put(self, key: str, value: bytes) -> None:
-        self._set(key, Put(key, value))
-
-    def _delete(self, key: str) -> None:
-        self._set(key, Delete(key))
-
-    def _set(self, key: str, operation: Operation) -> None:
-        if key in self.operations:
-            self.size -= operation_bytes(self.operations[key])
-        self.operations[key] = operation
+    def _add_operation(self, operation: Operation) -> None:
+        if operation.key in self.operations:
+            self.size -= operation_bytes(self.operations[operation.key])
+        self.operations[operation.key] = operation
         self.size += operation_bytes(operation)
 
     def _count_day(self, execution: Execution, sign: int) -> None:
@@ -165,8 +154,7 @@ class CommitDraft:
             self.days[date] = DayRecord(sign * success, sign * failed).plus(self.days.get(date))
 
     def _fits(self, parts: int, size: int, days: int, max_parts: int) -> bool:
-        """Return whether a commit still fits once the fencing guard, the totals and the counters of `days` are
-        added."""
+        """Return whether a commit still fits with the fencing guard, the totals and the counters of `days` days."""
         size += (days + 2) * self._keys.max_counter_key_bytes + days * _MAX_DAY_BYTES + _MAX_TOTALS_BYTES
         return parts + days + 2 <= max_parts and size <= MAX_COMMIT_BYTES
 
@@ -195,9 +183,7 @@ async def write_statistics(store: Store, prefix: str, statistics: Sequence[JobSt
         size = len(required_key.encode())
         # Each job needs a guard and a put, and one part is reserved for the guard on `required_key`.
         while remaining and len(batch) < (MAX_COMMIT_PARTS - 1) // 2:
-            size += len(_encode(remaining[0])) + 2 * len(
-                (prefix + remaining[0].job).encode()
-            )  # the key is in a guard and a put
+            size += len(_encode(remaining[0])) + 2 * key_bytes(prefix + remaining[0].job)
             if batch and size > MAX_COMMIT_BYTES:
                 break
             batch.append(remaining.popleft())
@@ -206,7 +192,7 @@ async def write_statistics(store: Store, prefix: str, statistics: Sequence[JobSt
 
 async def _write_statistics_batch(store: Store, prefix: str, batch: Sequence[JobStatistics], required_key: str) -> None:
     while True:
-        stored = await _read_entries(store, prefix, [record.job for record in batch])
+        stored = await store.get_all([prefix + record.job for record in batch])
         guards: list[Guard] = []
         puts: list[Put] = []
         for record, entry in zip(batch, stored, strict=True):
@@ -221,11 +207,6 @@ async def _write_statistics_batch(store: Store, prefix: str, batch: Sequence[Job
             return
 
 
-async def read_statistics(store: Store, prefix: str, jobs: Collection[str]) -> dict[str, JobStatistics]:
-    stored = await _read_entries(store, prefix, jobs)
-    return {record.job: record for record in (decode_statistics(entry.value) for entry in stored if entry)}
-
-
 async def delete_statistics(store: Store, prefix: str, job: str, before: TimeNs) -> None:
     """Delete the job's statistics if their counting started before the time `before`."""
     while (entry := await store.get(prefix + job)) is not None:
@@ -233,7 +214,3 @@ async def delete_statistics(store: Store, prefix: str, job: str, before: TimeNs)
             return
         with suppress(StoreConflictError):
             await store.commit([Guard(prefix + job, entry.revision)], [Delete(prefix + job)])
-
-
-async def _read_entries(store: Store, prefix: str, jobs: Collection[str]) -> Sequence[StoreEntry | None]:
-    return await store.get_all([prefix + job for job in jobs])

@@ -6,14 +6,17 @@ their neighbours, up to a group that is called the job's merge limit."""
 from __future__ import annotations
 
 import itertools
-from collections.abc import Awaitable, Callable, Generator
+from collections.abc import Awaitable, Callable, Collection, Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from functools import partial
+from typing import TypeVar
 
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import (
     NO_OVERRIDES,
@@ -24,40 +27,41 @@ from dkronpy.storage.history.contract import (
     HistoryError,
     HistoryFullError,
     HistoryRejectedError,
+    RetentionByJob,
     RetentionPolicy,
     StoredOutput,
     decode_cursor,
 )
 from dkronpy.storage.history.database import MAX_BATCH_RECORDS, HistoryWriteQueue
+from dkronpy.storage.history.options import HistoryOptions
 from dkronpy.storage.history.output import read_segments, read_segments_tail, with_chunk
 from dkronpy.storage.history.rules import is_deleted_until, next_expiry, recent_dates, select_for_deletion
 from dkronpy.storage.history.store.draft import (
     decode_statistics,
     delete_statistics,
     guard_against_empty_store,
-    read_statistics,
     write_statistics,
 )
-from dkronpy.storage.history.store.keys import HistoryKeys, decode_output, encode_group, encode_output
+from dkronpy.storage.history.store.keys import (
+    HistoryKeys,
+    JobRecords,
+    RetentionSummary,
+    decode_output,
+    decode_record,
+    encode_group,
+    encode_output,
+)
 from dkronpy.storage.history.store.queries import StoreHistoryReader
 from dkronpy.storage.history.store.writer import StoreHistoryWriter
 from dkronpy.storage.store.contract import (
     CommitTooLargeError,
     Guard,
     Put,
+    Store,
     StoreConflictError,
     StoreError,
     StoreFullError,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
-
-    from dkronpy.core.model.runs.execution import Execution, OutputChunk
-    from dkronpy.core.model.runs.statistics import JobStatistics
-    from dkronpy.storage.history.options import HistoryOptions
-    from dkronpy.storage.history.store.keys import JobRecords, RetentionSummary
-    from dkronpy.storage.store.contract import Store
 
 # ---- Deletes executions that the retention no longer keeps from a key-value store, in small batches.
 
@@ -183,7 +187,7 @@ class StoreHistory(History):
         await self._write_queue.write(executions, chunks)
 
     async def write_output(self, chunk: OutputChunk) -> None:
-        # This bypasses `StoreWriter`, because taking over as the writer would interrupt the leader's writes.
+        # This bypasses `StoreHistoryWriter`, because taking over as the writer would interrupt the leader's writes.
         key = self._keys.output((chunk.job, chunk.group, chunk.attempt, chunk.node))
         with self._direct_access():
             while True:
@@ -201,7 +205,8 @@ class StoreHistory(History):
 
     async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None:
         with self._direct_access():
-            return await self._reader.get((job, group, attempt, node))
+            entry = await self._store.get(self._keys.record((job, group, attempt, node)))
+            return decode_record(entry.value) if entry else None
 
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
         with self._direct_access():
@@ -240,9 +245,9 @@ class StoreHistory(History):
         with self._direct_access():
             if not dates:
                 return []
-            return await (
-                self._reader.daily_counts(dates) if jobs is None else self._reader.daily_counts_of_jobs(jobs, dates)
-            )
+            if jobs is None:
+                return await self._reader.daily_counts(dates)
+            return await self._reader.daily_counts_of_jobs(jobs, dates)
 
     async def delete(self, job: str, *, until: TimeNs) -> int:
         with self._direct_access():
@@ -253,39 +258,26 @@ class StoreHistory(History):
         await self._enqueue(lambda writer: rewrite(writer, job, records))
 
     async def prune(
-        self,
-        retention: RetentionPolicy,
-        *,
-        overrides: Mapping[str, RetentionPolicy] = NO_OVERRIDES,
-        now: TimeNs,
-        batch: int = 1000,
+        self, retention: RetentionPolicy, *, overrides: RetentionByJob = NO_OVERRIDES, now: TimeNs, batch: int = 1000
     ) -> bool:
-        more = True
-        while more and batch > 0:
-            part = min(batch, MAX_BATCH_RECORDS)
-            more = await self._enqueue(
-                lambda writer, part=part: self._prune_batch(writer, retention, overrides, now, part)
-            )
-            batch -= part
-        return more
+        for remaining in range(batch, 0, -MAX_BATCH_RECORDS):
+            budget = min(remaining, MAX_BATCH_RECORDS)
+            if not await self._enqueue(partial(self._prune_batch, retention, overrides, now, budget)):
+                return False
+        return True
 
     async def _prune_batch(
-        self,
-        writer: StoreHistoryWriter,
-        retention: RetentionPolicy,
-        overrides: Mapping[str, RetentionPolicy],
-        now: TimeNs,
-        budget: int,
+        self, policy: RetentionPolicy, overrides: RetentionByJob, now: TimeNs, budget: int, writer: StoreHistoryWriter
     ) -> bool:
         """Do one batch of `prune`. The first calls only read, because deleting needs the summaries of all jobs."""
         await writer.load_more_summaries()
         if not writer.has_all_summaries:
             return True
-        default = self._cap_retention(retention)
+        default = self._cap_retention(policy)
         for job, summary in list(writer.summaries.items()):
-            policy = self._cap_retention(overrides[job]) if job in overrides else default
-            if summary is None or summary.may_exceed(policy, now):
-                budget -= max(await _prune_job(writer, job, policy, now, budget), 1)
+            job_policy = self._cap_retention(overrides[job]) if job in overrides else default
+            if summary is None or summary.may_exceed(job_policy, now):
+                budget -= max(await _prune_job(writer, job, job_policy, now, budget), 1)
                 if budget <= 0:
                     return True
         return False
@@ -301,7 +293,8 @@ class StoreHistory(History):
 
     async def get_statistics(self, jobs: Collection[str]) -> dict[str, JobStatistics]:
         with self._direct_access():
-            return await read_statistics(self._store, self._keys.statistics_prefix, jobs)
+            stored = await self._store.get_all([self._keys.statistics_prefix + job for job in jobs])
+            return {record.job: record for record in (decode_statistics(entry.value) for entry in stored if entry)}
 
     async def list_statistics(self, *, after: str = "", limit: int = 1000) -> Sequence[JobStatistics]:
         prefix = self._keys.statistics_prefix
@@ -324,9 +317,8 @@ class StoreHistory(History):
             for _ in range(_MAX_WRITE_ATTEMPTS):
                 with suppress(StoreConflictError):
                     if self._writer is None or self._writer.superseded:
-                        self._writer = await StoreHistoryWriter.take_over(
-                            self._store, self._keys, self._output_limit, self._required_key
-                        )
+                        self._writer = StoreHistoryWriter(self._store, self._keys, self._output_limit)
+                        await self._writer.take_over(self._required_key)
                     self._writer.discard_draft()
                     return await work(self._writer)
         raise HistoryError("other servers keep writing to the history: is another leader active?")

@@ -176,10 +176,9 @@ class RetentionSummary:
         """Return whether deciding what to delete needs the records. If not, only the oldest runs are deleted."""
         if (policy.size, policy.failed_count, policy.failed_age) != (None, None, None):
             return True
-        before = None if policy.age is None else now - policy.age
-        return len(self.unmerged_groups) > policy.count or (
-            before is not None and self.oldest_end is not None and self.oldest_end < before
-        )
+        if len(self.unmerged_groups) > policy.count:
+            return True
+        return policy.age is not None and self.oldest_end is not None and self.oldest_end < now - policy.age
 
 
 class JobRecords:

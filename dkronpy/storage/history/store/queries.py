@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import AsyncIterator, Iterable
-from typing import TYPE_CHECKING
+from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.storage.history.contract import DayCount, ExecutionQuery, ExecutionSlice
+from dkronpy.storage.history.contract import DayCount, ExecutionQuery, ExecutionSlice, PagePosition
+from dkronpy.storage.history.output import OutputSegments
 from dkronpy.storage.history.rules import (
     ENDED_STATES,
     count_by_day,
@@ -25,6 +25,8 @@ from dkronpy.storage.history.rules import (
     time_range_of_days,
 )
 from dkronpy.storage.history.store.keys import (
+    DayRecord,
+    HistoryKeys,
     decode_day,
     decode_output,
     decode_record,
@@ -34,20 +36,14 @@ from dkronpy.storage.history.store.keys import (
     job_sort_key,
     parse_sort_key,
 )
-from dkronpy.storage.store.contract import list_pages
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
-    from dkronpy.storage.history.contract import PagePosition
-    from dkronpy.storage.history.output import OutputSegments
-    from dkronpy.storage.history.store.keys import HistoryKeys
-    from dkronpy.storage.store.contract import Store
+from dkronpy.storage.store.contract import Store, list_pages
 
 _MIN_PAGE_ENTRIES = 50
 _MAX_PAGE_ENTRIES = 1000
 _UNFILTERED_QUERY = ExecutionQuery()
 _RECORDS_PER_FETCH = 100
+
+_Scan = AsyncIterator[Execution]
 
 
 class StoreHistoryReader:
@@ -56,10 +52,6 @@ class StoreHistoryReader:
     def __init__(self, store: Store, keys: HistoryKeys) -> None:
         self._store = store
         self._keys = keys
-
-    async def get(self, key: ExecutionKey) -> Execution | None:
-        entry = await self._store.get(self._keys.record(key))
-        return decode_record(entry.value) if entry else None
 
     async def _fetch_records(self, sort_keys: Iterable[str]) -> list[Execution]:
         """Return the executions for these sort keys from an index, leaving out executions that were deleted since."""
@@ -83,7 +75,6 @@ class StoreHistoryReader:
         return ExecutionSlice.of_first(executions, limit)
 
     async def count(self, query: ExecutionQuery) -> int:
-        """Return the number of executions that match."""
         parts = split_by_job(query)
         if parts[0].job is not None:
             return sum(await asyncio.gather(*(self._count_of_job(part) for part in parts)))
@@ -105,36 +96,30 @@ class StoreHistoryReader:
         return len([execution async for execution in self._scan(query, _MAX_PAGE_ENTRIES, None)])
 
     async def outputs(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, OutputSegments]:
-        """Return the stored output of each execution."""
         stored = await self._store.get_all([self._keys.output(key) for key in keys])
         return {key: decode_output(entry.value) if entry else () for key, entry in zip(keys, stored, strict=True)}
 
     async def daily_counts(self, dates: Sequence[str]) -> list[DayCount]:
         """Return the counters of consecutive days."""
-        before = (
-            self._keys.days_prefix + dates[0][:-1] + chr(ord(dates[0][-1]) - 1)
-        )  # sorts right before the first date
-        page = await self._store.list(self._keys.days_prefix, after=before, limit=len(dates))
-        stored = {entry.key[len(self._keys.days_prefix) :]: decode_day(entry.value) for entry in page.entries}
-        return [
-            DayCount(date, stored[date].success, stored[date].failed) if date in stored else DayCount(date, 0, 0)
-            for date in dates
-        ]
+        prefix = self._keys.days_prefix
+        before = prefix + dates[0][:-1] + chr(ord(dates[0][-1]) - 1)  # sorts right before the first date
+        page = await self._store.list(prefix, after=before, limit=len(dates))
+        stored = {entry.key.removeprefix(prefix): decode_day(entry.value) for entry in page.entries}
+        return [DayCount(date, *msgspec.structs.astuple(stored.get(date, DayRecord()))) for date in dates]
 
     async def daily_counts_of_jobs(self, jobs: frozenset[str], dates: Sequence[str]) -> list[DayCount]:
         """Count the runs of these jobs that ended on consecutive days."""
         since, until = time_range_of_days(dates)
         ends: list[tuple[int, State, int]] = []
         for job in jobs:
-            async for execution in self._scan(
-                ExecutionQuery(job=job, states=frozenset(ENDED_STATES)), _MAX_PAGE_ENTRIES, None
-            ):
+            query = ExecutionQuery(job=job, states=frozenset(ENDED_STATES))
+            async for execution in self._scan(query, _MAX_PAGE_ENTRIES, None):
                 end = end_time(execution)
                 if end is not None and since <= end <= until:
                     ends.append((end, execution.state, 1))
         return count_by_day(dates, ends)
 
-    def _scan(self, query: ExecutionQuery, limit: int, after: PagePosition | None) -> AsyncIterator[Execution]:
+    def _scan(self, query: ExecutionQuery, limit: int, after: PagePosition | None) -> _Scan:
         if query.job is not None:
             return self._scan_job(query, query.job, limit, after)
         parts = split_by_job(query)
@@ -142,9 +127,7 @@ class StoreHistoryReader:
             return self._scan_all_jobs(query, limit, after)
         return self._scan_few_jobs(parts, limit, after)
 
-    async def _scan_few_jobs(
-        self, parts: Sequence[ExecutionQuery], limit: int, after: PagePosition | None
-    ) -> AsyncIterator[Execution]:
+    async def _scan_few_jobs(self, parts: Sequence[ExecutionQuery], limit: int, after: PagePosition | None) -> _Scan:
         """Yield the first matching executions of a few jobs in order, at least one more than `limit`."""
 
         async def first(query: ExecutionQuery) -> list[Execution]:
@@ -161,9 +144,7 @@ class StoreHistoryReader:
         for execution in sorted(itertools.chain(*await asyncio.gather(*map(first, parts))), key=newest_first):
             yield execution
 
-    async def _scan_job(
-        self, query: ExecutionQuery, job: str, limit: int, after: PagePosition | None
-    ) -> AsyncIterator[Execution]:
+    async def _scan_job(self, query: ExecutionQuery, job: str, limit: int, after: PagePosition | None) -> _Scan:
         """Yield a job's matching executions in order. A job has few enough records to scan them all."""
         since, until = group_bounds(query)
         if since > until:
@@ -181,9 +162,7 @@ class StoreHistoryReader:
                 if _matches(execution, query):
                     yield execution
 
-    async def _scan_all_jobs(
-        self, query: ExecutionQuery, limit: int, after: PagePosition | None
-    ) -> AsyncIterator[Execution]:
+    async def _scan_all_jobs(self, query: ExecutionQuery, limit: int, after: PagePosition | None) -> _Scan:
         """Yield all jobs' matching executions in order. Merges the index of each state, then fetches the records."""
         since, until = group_bounds(query)
         if since > until:
@@ -192,13 +171,11 @@ class StoreHistoryReader:
         await asyncio.gather(*(stream.fill() for stream in streams))
         while True:
             sort_keys: list[str] = []
-            while len(sort_keys) < min(limit + 1, _RECORDS_PER_FETCH) and (
-                live := [stream for stream in streams if stream.head is not None]
-            ):
-                first = min(live, key=lambda stream: stream.head or "")
+            while len(sort_keys) < min(limit + 1, _RECORDS_PER_FETCH) and any(stream.head for stream in streams):
+                first = min((stream for stream in streams if stream.head), key=lambda stream: stream.head)
                 # An execution that is changing its state may appear in two indexes.
                 if not sort_keys or sort_keys[-1] != first.head:
-                    sort_keys.append(first.head or "")
+                    sort_keys.append(first.head)
                 await first.advance()
             if not sort_keys:
                 return
@@ -224,9 +201,9 @@ class _IndexReader:
         self._more = since <= until and query.jobs != frozenset()
 
     @property
-    def head(self) -> str | None:
-        """The next sort key, or None at the end."""
-        return self._page[-1] if self._page else None
+    def head(self) -> str:
+        """The next sort key, or an empty string at the end."""
+        return self._page[-1] if self._page else ""
 
     async def advance(self) -> None:
         self._page.pop()

@@ -8,14 +8,19 @@ from __future__ import annotations
 
 import uuid
 from collections import Counter
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterable, Sequence
+from typing import Final
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.storage.history.output import REPLACEMENT_SHIFT_BYTES, end_offset, with_chunk
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.storage.history.output import REPLACEMENT_SHIFT_BYTES, OutputSegments, end_offset, with_chunk
 from dkronpy.storage.history.rules import should_keep_stored
 from dkronpy.storage.history.store.draft import CommitDraft, guard_against_empty_store
 from dkronpy.storage.history.store.keys import (
+    AtomicChanges,
     DayRecord,
+    ExecutionChange,
+    HistoryKeys,
     JobRecords,
     RetentionSummary,
     decode_day,
@@ -24,15 +29,7 @@ from dkronpy.storage.history.store.keys import (
     decode_totals,
     encode_counter,
 )
-from dkronpy.storage.store.contract import Guard, OutcomeUnknownError, Put, StoreConflictError, list_all
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-    from dkronpy.storage.history.output import OutputSegments
-    from dkronpy.storage.history.store.keys import AtomicChanges, ExecutionChange, HistoryKeys
-    from dkronpy.storage.store.contract import Store
+from dkronpy.storage.store.contract import Guard, OutcomeUnknownError, Put, Store, StoreConflictError, list_all
 
 _MAX_CACHED_OUTPUTS: Final = 256
 """The outputs of running executions are cached, so that appending a chunk needs no read."""
@@ -40,16 +37,14 @@ _PAGE_ENTRIES: Final = 500
 
 
 class StoreHistoryWriter:
-    """Writes until another server takes over. Only one task at a time may use it.
+    """Writes from `take_over` on, until another server takes over. Only one task at a time may use it. The methods
+    raise StoreError. After a StoreConflictError, repeat the work, with a new writer if `superseded` is set."""
 
-    The methods raise StoreError. After a StoreConflictError, repeat the work, with a new writer if `superseded` is
-    set."""
-
-    def __init__(self, store: Store, keys: HistoryKeys, output_limit: int, fencing_revision: int) -> None:
+    def __init__(self, store: Store, keys: HistoryKeys, output_limit: int) -> None:
         self._store = store
         self._keys = keys
         self._output_limit = output_limit
-        self._fencing_revision = fencing_revision
+        self._fencing_revision = 0
         self._totals: Counter[State] = Counter()
         self._merge_limits: dict[str, int] = {}
         self._days: dict[str, DayRecord] = {}
@@ -58,30 +53,25 @@ class StoreHistoryWriter:
         self._scan_position: str | None = ""
         self.summaries: dict[str, RetentionSummary | None] = {}
         """Each job's summary for pruning. None means that the job's records must be read again."""
-        self.superseded = False
-        """Whether the caches may be wrong, because another server took over or a commit's outcome is unknown."""
+        self.superseded = True
+        """Whether the caches may be wrong: before `take_over`, after another server's, or after an unknown outcome."""
 
-    @classmethod
-    async def take_over(
-        cls, store: Store, keys: HistoryKeys, output_limit: int, required_key: str
-    ) -> StoreHistoryWriter:
-        """Change the fencing key and return a new writer. The very first writer needs `required_key` to exist."""
-        stored = await store.get(keys.writer)
-        guards = [Guard(keys.writer, stored.revision if stored else 0)]
+    async def take_over(self, required_key: str) -> None:
+        """Change the fencing key and fill the caches. The very first writer needs `required_key` to exist."""
+        stored = await self._store.get(self._keys.writer)
+        guards = [Guard(self._keys.writer, stored.revision if stored else 0)]
         if stored is None:
-            guards += await guard_against_empty_store(store, required_key)
-        fencing_revision = await store.commit(guards, [Put(keys.writer, uuid.uuid4().hex.encode())])
-        writer = cls(store, keys, output_limit, fencing_revision)
+            guards += await guard_against_empty_store(self._store, required_key)
+        self._fencing_revision = await self._store.commit(guards, [Put(self._keys.writer, uuid.uuid4().hex.encode())])
         # These reads must follow the commit above, after which the previous writer can change nothing.
-        if totals := await store.get(keys.totals):
-            writer._totals.update(decode_totals(totals.value))
-        for entry in await list_all(store, keys.merge_limits_prefix, page_size=_PAGE_ENTRIES):
-            writer._merge_limits[entry.key.removeprefix(keys.merge_limits_prefix)] = int(entry.value)
-        return writer
+        if totals := await self._store.get(self._keys.totals):
+            self._totals.update(decode_totals(totals.value))
+        for entry in await list_all(self._store, self._keys.merge_limits_prefix, page_size=_PAGE_ENTRIES):
+            self._merge_limits[entry.key.removeprefix(self._keys.merge_limits_prefix)] = int(entry.value)
+        self.superseded = False
 
     @property
     def has_all_summaries(self) -> bool:
-        """Whether `summaries` has every job."""
         return self._scan_position is None
 
     def merge_limit(self, job: str) -> int:
@@ -89,7 +79,6 @@ class StoreHistoryWriter:
         return self._merge_limits.get(job, -1)
 
     def discard_draft(self) -> None:
-        """Forget uncommitted changes."""
         self._draft = CommitDraft(self._keys)
 
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk], *, read_first: bool) -> None:
@@ -201,9 +190,7 @@ class StoreHistoryWriter:
         first_offsets: dict[ExecutionKey, int] = {}
         for chunk in chunks:
             first_offsets.setdefault((chunk.job, chunk.group, chunk.attempt, chunk.node), chunk.offset)
-        outputs: dict[ExecutionKey, OutputSegments] = {
-            key: self._outputs[key] for key in first_offsets if key in self._outputs
-        }
+        outputs = {key: self._outputs[key] for key in first_offsets if key in self._outputs}
         unread = [key for key, offset in first_offsets.items() if key not in outputs and (read_first or offset > 0)]
         stored = await self._store.get_all([self._keys.output(key) for key in unread])
         outputs |= {key: decode_output(entry.value) if entry else () for key, entry in zip(unread, stored, strict=True)}
@@ -216,7 +203,6 @@ class StoreHistoryWriter:
             await self._add(step)
 
     def _update_summaries(self, changes: Iterable[ExecutionChange]) -> None:
-        """Update the summaries with committed changes."""
         for old, new in changes:
             if new is not None and (old is None or old.state.may_have_run is new.state.may_have_run):
                 summary = self.summaries.setdefault(new.job, RetentionSummary())

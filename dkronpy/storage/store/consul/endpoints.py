@@ -7,8 +7,10 @@ import logging
 import math
 import ssl
 import time
+from collections.abc import Sequence, Set
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from types import SimpleNamespace
+from typing import Final
 
 import aiohttp
 import msgspec
@@ -17,10 +19,6 @@ from aiohttp.payload import BytesPayload
 from dkronpy.storage.store.connections import CallFailureKind, connect_timeout
 from dkronpy.storage.store.contract import StoreUnavailableError
 from dkronpy.util.backoff import Backoff
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence, Set
-    from types import SimpleNamespace
 
 log = logging.getLogger(__name__)
 
@@ -35,10 +33,10 @@ _MAX_PROBES: Final = 5
 _READ_TIMEOUT_FACTOR: Final = 5
 """The whole response to a read may take this many times the timeout, because it can hold very many keys."""
 
+_OK_STATUSES: Final = frozenset({200})
 _REJECTED_STATUSES: Final = frozenset({400, 403, 404, 405, 413})
 _NOT_APPLIED_TEXTS: Final = ("No cluster leader", "node is not the leader", "No known Consul servers")
-"""Internal errors with these texts mean that Consul did nothing. After other internal errors, the outcome is
-unknown."""
+"""Internal errors with these texts mean that Consul did nothing. After others, the outcome is unknown."""
 _DISK_FULL_TEXT: Final = "no space left on device"
 _RATE_LIMIT_TEXT: Final = "rate limit exceeded"
 _FIRST_THROTTLE_DELAY_SECONDS: Final = 0.05
@@ -62,8 +60,6 @@ class _ThrottledError(ConsulCallError):
 
 @dataclass(frozen=True, slots=True)
 class ConsulResponse:
-    """Consul's HTTP response to a call."""
-
     status: int
     body: bytes
     filtered: bool
@@ -77,6 +73,17 @@ class _SendOnceBody(BytesPayload):
     @property
     def consumed(self) -> bool:
         return True
+
+
+@dataclass(frozen=True, slots=True)
+class _ConsulRequest:
+    """A GET, or with a `body` a PUT. A response whose status is not `accepted` is an error. A request that is
+    `idempotent` may be repeated even if its outcome is unknown."""
+
+    path: str
+    accepted: Set[int] = _OK_STATUSES
+    body: bytes | None = None
+    idempotent: bool = True
 
 
 class _ConsulAgentConfig(msgspec.Struct, rename="pascal"):
@@ -119,20 +126,20 @@ class ConsulEndpoints:
         await self._session.close()
 
     async def write(
-        self, path: str, body: bytes, *, accepted: Set[int] = frozenset({200}), priority: bool = False
+        self, path: str, body: bytes, *, accepted: Set[int] = _OK_STATUSES, priority: bool = False
     ) -> ConsulResponse:
         """Send a PUT that must not be applied twice. With `priority`, don't wait for other calls, even at the
         connection limit. Raises ConsulCallError, or StoreUnavailableError if no endpoint can be reached."""
         call = self._call_any if priority else self._call
-        return await call("PUT", path, body, accepted, idempotent=False)
+        return await call(_ConsulRequest(path, accepted, body, idempotent=False))
 
-    async def read(self, path: str, body: bytes, *, accepted: Set[int] = frozenset({200})) -> ConsulResponse:
+    async def read(self, path: str, body: bytes, *, accepted: Set[int] = _OK_STATUSES) -> ConsulResponse:
         """Send a PUT that changes nothing. Raises ConsulCallError, or StoreUnavailableError if no endpoint answers."""
-        return await self._call("PUT", path, body, accepted, idempotent=True)
+        return await self._call(_ConsulRequest(path, accepted, body))
 
-    async def get(self, path: str, *, accepted: Set[int] = frozenset({200})) -> ConsulResponse:
+    async def get(self, path: str, *, accepted: Set[int] = _OK_STATUSES) -> ConsulResponse:
         """Send a GET. Raises ConsulCallError, or StoreUnavailableError if no endpoint answers."""
-        return await self._call("GET", path, None, accepted, idempotent=True)
+        return await self._call(_ConsulRequest(path, accepted))
 
     async def check_version(self) -> None:
         """Raise StoreUnavailableError if Consul is too old or no machine answers. Accept a Consul that hides its
@@ -149,9 +156,8 @@ class ConsulEndpoints:
             raise StoreUnavailableError(f"Consul at {self._address} is version {version}: {needed} or later is needed")
 
     async def blocking_get(self, path: str, seconds: float) -> ConsulResponse:
-        """Send a blocking query, which Consul may hold for `seconds`. Status 404 is no error. Raises
-        ConsulCallError."""
-        return await self._request("GET", path, None, {200, 404}, seconds + self._timeout)
+        """Send a blocking query that Consul may hold for `seconds`. Status 404 is no error. Raises ConsulCallError."""
+        return await self._send(_ConsulRequest(path, {200, 404}), seconds + self._timeout)
 
     async def diagnose(self, address: str) -> str:
         """Return why the endpoint at `address` can't serve calls, or an empty string if it can."""
@@ -167,25 +173,20 @@ class ConsulEndpoints:
     def _address(self) -> str:
         return self._addresses[self._endpoint_index % len(self._addresses)]
 
-    async def _call(
-        self, method: str, path: str, body: bytes | None, accepted: Set[int], *, idempotent: bool
-    ) -> ConsulResponse:
-        """Wait for a free connection and make the call. `idempotent` allows a retry even if the outcome is unknown."""
+    async def _call(self, request: _ConsulRequest) -> ConsulResponse:
+        """Wait for a free connection and make the call."""
         try:
             async with asyncio.timeout(self._timeout):
                 await self._connection_slots.acquire()
         except TimeoutError:
-            raise StoreUnavailableError(
-                f"Consul at {self._address} is overloaded: calls wait for more than {self._timeout:g} s"
-            ) from None
+            reason = f"calls wait for more than {self._timeout:g} s"
+            raise StoreUnavailableError(f"Consul at {self._address} is overloaded: {reason}") from None
         try:
-            return await self._call_any(method, path, body, accepted, idempotent=idempotent)
+            return await self._call_any(request)
         finally:
             self._connection_slots.release()
 
-    async def _call_any(
-        self, method: str, path: str, body: bytes | None, accepted: Set[int], *, idempotent: bool
-    ) -> ConsulResponse:
+    async def _call_any(self, request: _ConsulRequest) -> ConsulResponse:
         """Call one endpoint after the other until an endpoint responds."""
         reasons: list[str] = []
         backoff = Backoff(_FIRST_THROTTLE_DELAY_SECONDS, math.inf)
@@ -193,38 +194,37 @@ class ConsulEndpoints:
         while len(reasons) < len(self._addresses):
             address = self._address
             try:
-                if idempotent or body is None:
-                    return await self._request(method, path, body, accepted, self._timeout)
-                return await self._write_once(path, body, accepted)
+                if request.idempotent:
+                    return await self._send(request, self._timeout)
+                return await self._write_once(request)
             except _ThrottledError as error:
                 pause = backoff.next_delay()
                 if time.monotonic() + pause > deadline:
                     raise StoreUnavailableError(f"Consul at {address} limits requests: {error}") from error
                 await asyncio.sleep(pause)
             except ConsulCallError as error:
-                if error.failure is not CallFailureKind.RETRY and not (
-                    idempotent and error.failure is CallFailureKind.UNKNOWN
-                ):
+                may_repeat = request.idempotent and error.failure is CallFailureKind.UNKNOWN
+                if error.failure is not CallFailureKind.RETRY and not may_repeat:
                     raise
                 reasons.append(f"{address}: {error}")
         raise StoreUnavailableError(f"Consul can't be reached: {'; '.join(reasons)}")
 
-    async def _write_once(self, path: str, body: bytes, accepted: Set[int]) -> ConsulResponse:
+    async def _write_once(self, request: _ConsulRequest) -> ConsulResponse:
         """Send a PUT over a connection that has worked before. An endpoint, or a proxy in front of it, may accept a
         connection and then drop the request, and the write's outcome would be unknown. Raises ConsulCallError."""
         for _ in range(_MAX_PROBES):
             try:
-                return await self._request("PUT", path, _SendOnceBody(body), accepted, self._timeout)
+                return await self._send(request, self._timeout, may_connect=False)
             except _NewConnectionError:
                 await self._probe()
         # The endpoint doesn't keep connections open, so there is no tested connection to use.
-        return await self._request("PUT", path, _SendOnceBody(body), accepted, self._timeout, may_connect=True)
+        return await self._send(request, self._timeout)
 
     async def _probe(self) -> None:
         """Check that the current endpoint can serve calls. Raises ConsulCallError, always of the kind RETRY."""
         index = self._endpoint_index
         try:
-            answer = await self._request("GET", "status/leader", None, {200}, self._connect_timeout)
+            answer = await self._send(_ConsulRequest("status/leader"), self._connect_timeout)
         except _ThrottledError:
             raise
         except ConsulCallError as error:
@@ -234,30 +234,19 @@ class ConsulEndpoints:
             self._fail_over(index, call_error)
             raise call_error
 
-    async def _request(
-        self,
-        method: str,
-        path: str,
-        body: bytes | _SendOnceBody | None,
-        accepted: Set[int],
-        seconds: float,
-        *,
-        may_connect: bool = False,
-    ) -> ConsulResponse:
+    async def _send(self, request: _ConsulRequest, seconds: float, *, may_connect: bool = True) -> ConsulResponse:
         """Call the current endpoint. If the endpoint fails, switch to the next endpoint for later calls."""
         if self._session.closed:
             raise ConsulCallError(CallFailureKind.REJECTED, "the store is closed")
         index = self._endpoint_index
-        url = self._urls[index % len(self._urls)] + path
-        limit = aiohttp.ClientTimeout(
-            total=seconds if body is None or isinstance(body, _SendOnceBody) else seconds * _READ_TIMEOUT_FACTOR,
-            sock_connect=self._connect_timeout,
-            sock_read=seconds,
-        )
-        must_reuse_connection = isinstance(body, _SendOnceBody) and not may_connect
+        url = self._urls[index % len(self._urls)] + request.path
+        method = "GET" if request.body is None else "PUT"
+        body = request.body if request.idempotent else _SendOnceBody(request.body or b"")
+        total = seconds * _READ_TIMEOUT_FACTOR if method == "PUT" and request.idempotent else seconds
+        limit = aiohttp.ClientTimeout(total=total, sock_connect=self._connect_timeout, sock_read=seconds)
         try:
             async with self._session.request(
-                method, url, data=body, timeout=limit, allow_redirects=False, trace_request_ctx=must_reuse_connection
+                method, url, data=body, timeout=limit, allow_redirects=False, trace_request_ctx=not may_connect
             ) as response:
                 filtered = response.headers.get("X-Consul-Results-Filtered-By-ACLs") == "true"
                 answer = ConsulResponse(response.status, await response.read(), filtered)
@@ -268,7 +257,7 @@ class ConsulEndpoints:
         except (aiohttp.ClientError, OSError) as error:
             call_error = ConsulCallError(CallFailureKind.UNKNOWN, str(error) or "it dropped the connection")
         else:
-            if answer.status in accepted:
+            if answer.status in request.accepted:
                 if index == self._endpoint_index and not self._is_responding:
                     log.info("Consul at %s answers", self._address)
                     self._is_responding = True
@@ -288,9 +277,7 @@ class ConsulEndpoints:
             self._is_responding = False
 
 
-async def _on_connect(
-    _: aiohttp.ClientSession, context: SimpleNamespace, __: aiohttp.TraceConnectionCreateStartParams
-) -> None:
+async def _on_connect(_session: object, context: SimpleNamespace, _parameters: object) -> None:
     """Abort a request that may only use an existing connection. aiohttp calls this hook before it connects."""
     if context.trace_request_ctx:
         raise _NewConnectionError
@@ -311,8 +298,3 @@ def _classify_response(answer: ConsulResponse) -> ConsulCallError:
         return ConsulCallError(CallFailureKind.FULL, text)
     done_nothing = any(words in text for words in _NOT_APPLIED_TEXTS)
     return ConsulCallError(CallFailureKind.RETRY if done_nothing else CallFailureKind.UNKNOWN, text)
-
-
-def kv_path(key: str) -> str:
-    """Return the path of a key that needs no escaping."""
-    return f"kv/{key}"

@@ -18,12 +18,13 @@ All keys start with `dkronpy/`:
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
-from dkronpy.storage.store.consul.endpoints import ROOT_PREFIX, ConsulCallError, kv_path
+from dkronpy.storage.store.consul.endpoints import ROOT_PREFIX, ConsulCallError, ConsulEndpoints
 from dkronpy.storage.store.consul.transactions import (
     KvPair,
     Op,
@@ -34,12 +35,7 @@ from dkronpy.storage.store.consul.transactions import (
     write,
 )
 from dkronpy.storage.store.contract import CompactedError, StoreError, StoreEvent, StoreUnavailableError
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Sequence
-
-    from dkronpy.storage.store.consul.endpoints import ConsulEndpoints
-    from dkronpy.storage.store.watches import Commit
+from dkronpy.storage.store.watches import Commit
 
 HEAD_KEY: Final = f"{ROOT_PREFIX}head"
 _SEGMENT_KEY: Final = f"{ROOT_PREFIX}segment"
@@ -48,8 +44,7 @@ _SEALED_KEY = "sealed"
 
 MAX_SEGMENT_ENTRIES: Final = 128
 MAX_SEGMENT_BYTES: Final = 128 * 1024
-"""A segment is full when it reaches either limit. They are low because watches read the whole segment after a
-change."""
+"""A segment is full at either limit. The limits are low, because watches read the whole segment after a change."""
 RETAINED_SEGMENTS: Final = 64
 """With this many segments in the log, a watch may lag by about 8,000 commits."""
 _MAX_LOAD_ATTEMPTS: Final = 5
@@ -77,7 +72,6 @@ class Segment(msgspec.Struct, frozen=True):
         return Op("check-index", _SEGMENT_KEY, index=self.start)
 
     def append_op(self, name: str, value: bytes) -> Op:
-        """Return the operation that adds an entry."""
         return Op("set", f"{_segment_prefix(self.number)}{name}", value)
 
 
@@ -110,8 +104,7 @@ class _SegmentContents:
 
     def _to_events(self, revision: int, changes: Sequence[KeyChange]) -> Commit:
         """Return a commit's events. If two commits read a key and then both deleted it, only the first deletion is an
-        event. Both commits are in this segment, because it was current from the second commit's read until its
-        write."""
+        event. Both are in this segment, because it was current from the second commit's read until its write."""
         events: list[StoreEvent] = []
         for change in changes:
             if change.value is None:
@@ -131,8 +124,7 @@ class ConsulLog:
         self._entry_count = 0
         self._bytes = 0
         self._segment_lock = asyncio.Lock()
-        """The lock is held while the current segment changes. Commits wait for it, because they would fail
-        meanwhile."""
+        """The lock is held while the current segment changes. Commits wait for it, or they would fail."""
 
     async def open(self) -> None:
         """Find the current segment, or begin the first one. Raises StoreError."""
@@ -166,24 +158,21 @@ class ConsulLog:
     async def write_large(self, segment: Segment, name: str, changes: bytes) -> None:
         """Write the changes of an entry that are too large for the entry itself. Raises StoreUnavailableError."""
         try:
-            await self.endpoints.write(kv_path(f"{_large_entry_prefix(segment.number)}{name}"), changes)
+            await self.endpoints.write(f"kv/{_large_entry_prefix(segment.number)}{name}", changes)
         except ConsulCallError as error:
             raise StoreUnavailableError(f"Consul rejected a large commit: {error}") from error
 
     async def _load_current_segment(self) -> None:
+        ops = [Op("get", _SEGMENT_KEY), Op("get", HEAD_KEY), _permission_check(ROOT_PREFIX)]
         for _ in range(_MAX_LOAD_ATTEMPTS):
             try:
-                current, _ = await read(
-                    self.endpoints, Op("get", _SEGMENT_KEY), Op("get", HEAD_KEY), _permission_check(ROOT_PREFIX)
-                )
+                current, _ = await read(self.endpoints, *ops)
+                break
             except TransactionRejectedError:
                 await self._create_first_segment()
-                continue
-            break
         else:
-            raise StoreUnavailableError(
-                f"keys are missing under {ROOT_PREFIX} in Consul: restore a backup, or delete them all"
-            )
+            fix = "restore a backup, or delete them all"
+            raise StoreUnavailableError(f"keys are missing under {ROOT_PREFIX} in Consul: {fix}")
         number = _segment_number(current)
         self._segment = Segment(number, current.modify_index)
         entries = await read(self.endpoints, Op("get-tree", _segment_prefix(number)))
@@ -191,28 +180,17 @@ class ConsulLog:
         self._bytes = sum(len(pair.value or b"") for pair in entries)
 
     async def _create_first_segment(self) -> None:
-        first = [
-            Op("set", _SEGMENT_KEY, b"1"),
-            Op("set", HEAD_KEY, b""),
-            Op("set", f"{_segment_prefix(1)}{_START_KEY}", b""),
-        ]
+        ops = [Op("check-not-exists", _SEGMENT_KEY), Op("set", HEAD_KEY, b""), *_begin_segment_ops(1)]
         with suppress(TransactionRejectedError):  # another server was first
-            await write(self.endpoints, encode([Op("check-not-exists", _SEGMENT_KEY), *first]))
+            await write(self.endpoints, encode(ops))
 
     async def _seal(self, segment: Segment) -> None:
         """Seal `segment` and begin the next segment. If another server has done that first, load its segment."""
         number = segment.number + 1
-        ops = [
-            segment.check_op(),
-            Op("set", f"{_segment_prefix(segment.number)}{_SEALED_KEY}", b""),
-            Op("set", f"{_segment_prefix(number)}{_START_KEY}", b""),
-            Op("set", _SEGMENT_KEY, b"%d" % number),
-        ]
+        ops = [segment.check_op(), segment.append_op(_SEALED_KEY, b""), *_begin_segment_ops(number)]
         if number > RETAINED_SEGMENTS:
-            ops += [
-                Op("delete-tree", _segment_prefix(number - RETAINED_SEGMENTS)),
-                Op("delete-tree", _large_entry_prefix(number - RETAINED_SEGMENTS)),
-            ]
+            expired = number - RETAINED_SEGMENTS
+            ops += [Op("delete-tree", _segment_prefix(expired)), Op("delete-tree", _large_entry_prefix(expired))]
         try:
             pairs = await write(self.endpoints, encode(ops))
         except TransactionRejectedError:
@@ -235,12 +213,9 @@ class ConsulLog:
         position = max(revision, contents.newest)
         while True:
             if contents.sealed:
-                number = number + 1
+                number += 1
                 contents = _SegmentContents()
-                index = 0
-            else:
-                index = contents.newest
-            pairs = await self._wait_for_change(number, index)
+            pairs = await self._wait_for_change(number, contents.newest)
             await contents.add(self.endpoints, number, pairs)
             if all(pair.key != f"{_segment_prefix(number)}{_START_KEY}" for pair in pairs):
                 raise await self._explain_missing_segment(number, position)
@@ -258,9 +233,8 @@ class ConsulLog:
         commits: list[Commit] = []
         while True:
             contents = _SegmentContents()
-            await contents.add(
-                self.endpoints, number, await read(self.endpoints, Op("get-tree", _segment_prefix(number)))
-            )
+            pairs = await read(self.endpoints, Op("get-tree", _segment_prefix(number)))
+            await contents.add(self.endpoints, number, pairs)
             if contents.start is None:
                 raise await self._explain_missing_segment(number, revision)
             last = last or contents
@@ -272,8 +246,7 @@ class ConsulLog:
             number -= 1
 
     async def _explain_missing_segment(self, number: int, revision: int) -> StoreError:
-        """Return the error for a segment whose first key is missing: either it was deleted or the token can't read
-        it."""
+        """Return the error for a segment whose first key is missing: it was deleted, or the token can't read it."""
         try:
             await read(self.endpoints, _permission_check(_segment_prefix(number)))
         except StoreUnavailableError as error:
@@ -309,6 +282,10 @@ async def _read_large_entry(endpoints: ConsulEndpoints, number: int, name: str) 
     except TransactionRejectedError as error:
         raise CompactedError(f"changes of segment {number} are no longer kept") from error
     return pair.value or b""
+
+
+def _begin_segment_ops(number: int) -> list[Op]:
+    return [Op("set", f"{_segment_prefix(number)}{_START_KEY}", b""), Op("set", _SEGMENT_KEY, b"%d" % number)]
 
 
 def _permission_check(folder: str) -> Op:

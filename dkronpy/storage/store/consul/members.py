@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 import msgspec
 
 from dkronpy.storage.store.connections import CallFailureKind, find_failing_endpoints
-from dkronpy.storage.store.consul.endpoints import ConsulCallError
+from dkronpy.storage.store.consul.endpoints import ConsulCallError, ConsulEndpoints
 from dkronpy.storage.store.contract import StoreUnavailableError
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from dkronpy.storage.store.consul.endpoints import ConsulEndpoints
 
 log = logging.getLogger(__name__)
 

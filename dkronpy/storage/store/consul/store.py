@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import random
 from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Sequence
 from contextlib import AsyncExitStack
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from dkronpy.storage.store.connections import CommitTasks, create_tls_context, parse_endpoints
 from dkronpy.storage.store.consul.endpoints import DEFAULT_PORT, ROOT_PREFIX, ConsulEndpoints
@@ -27,11 +28,15 @@ from dkronpy.storage.store.consul.transactions import (
 )
 from dkronpy.storage.store.contract import (
     CommitTooLargeError,
+    Guard,
+    Operation,
     Page,
     Put,
     Store,
+    StoreAccess,
     StoreConflictError,
     StoreEntry,
+    StoreOptions,
     StoreUnavailableError,
     check_size,
     is_lease_renewal,
@@ -39,11 +44,6 @@ from dkronpy.storage.store.contract import (
 from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Watches
 from dkronpy.util.tls.outgoing import reloading_context
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
-    from dkronpy.storage.store.contract import Guard, Operation, StoreAccess, StoreOptions
 
 _DATA_PREFIX: Final = f"{ROOT_PREFIX}keys/"
 _TRANSACTION_NUMBER_LIMIT: Final = 1 << 52
@@ -90,15 +90,13 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         while True:
             try:
                 head, *pairs = await read_tree(log.endpoints, Op("get", HEAD_KEY), prefix=_DATA_PREFIX + prefix)
+                break
             except TransactionRejectedError:
                 # The head key is missing, so the store's keys were deleted. Opening the log creates it again.
                 await log.open()
-                continue
-            break
         # Consul ignores a NUL at the end of the prefix, so it may return too many keys.
-        first = max(
-            bisect_right(pairs, _DATA_PREFIX + after, key=_key), bisect_left(pairs, _DATA_PREFIX + prefix, key=_key)
-        )
+        first = bisect_left(pairs, _DATA_PREFIX + prefix, key=lambda pair: pair.key)
+        first = bisect_right(pairs, _DATA_PREFIX + after, lo=first, key=lambda pair: pair.key)
         page = pairs[first : first + limit]
         return Page(tuple(map(_to_entry, page)), head.modify_index, len(pairs) > first + limit)
 
@@ -111,17 +109,15 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         return await self._members.find_failing()
 
     async def _transact(self, log: ConsulLog, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        guarded = {guard.key: guard.revision for guard in guards}
+        guarded = {guard.key for guard in guards}
         # The log may only list deletions of keys that exist, so keys that are deleted without a guard are read first.
         unguarded_deletes = [op.key for op in operations if not isinstance(op, Put) and op.key not in guarded]
         reason = ""
         for _ in range(_MAX_COMMIT_ATTEMPTS):
             segment = await log.current_segment()
-            revisions = guarded | await _read_revisions(log.endpoints, unguarded_deletes)
+            unguarded = await _read_revisions(log.endpoints, unguarded_deletes)
             self._transaction_number = (self._transaction_number + 1) % _TRANSACTION_NUMBER_LIMIT
-            transaction = _ConsulTransaction(
-                self._transaction_number, guards, operations, revisions, frozenset(unguarded_deletes)
-            )
+            transaction = _ConsulTransaction(self._transaction_number, guards, operations, unguarded)
             body, size = await transaction.build_request(log, segment)
             try:
                 pairs = await write(log.endpoints, body, priority=is_lease_renewal(operations))
@@ -148,18 +144,13 @@ def create(options: StoreOptions) -> Store:
 
 
 class _ConsulTransaction:
-    """A commit translated into a Consul transaction. `number` identifies the transaction. `revisions` holds the
-    expected revisions of the keys. For the keys in `unguarded_deletes` they were just read, and may have changed
-    since."""
+    """A commit translated into a Consul transaction, which `number` identifies. `unguarded` has the revisions of the
+    keys that are deleted without a guard. They were just read, and may have changed since."""
 
     def __init__(
-        self,
-        number: int,
-        guards: Sequence[Guard],
-        operations: Sequence[Operation],
-        revisions: Mapping[str, int],
-        unguarded_deletes: Collection[str],
+        self, number: int, guards: Sequence[Guard], operations: Sequence[Operation], unguarded: dict[str, int]
     ) -> None:
+        revisions = {guard.key: guard.revision for guard in guards} | unguarded
         self._name = f"{number:013x}"
         self._changes: list[KeyChange] = []
         self._ops: list[Op] = []
@@ -185,7 +176,7 @@ class _ConsulTransaction:
                 self._changes.append(KeyChange(key, operation.value))
             elif not revisions[key]:
                 self._ops.append(_revision_check(key, 0))
-            elif key in unguarded_deletes:
+            elif key in unguarded:
                 # This also succeeds if the key is gone by now. Watches sort that out (see `KeyChange.seen`).
                 self._ops.append(Op("delete-cas", _DATA_PREFIX + key, index=revisions[key]))
                 self._changes.append(KeyChange(key, None, revisions[key]))
@@ -199,8 +190,7 @@ class _ConsulTransaction:
 
     async def build_request(self, log: ConsulLog, segment: Segment) -> tuple[bytes, int | None]:
         """Return the request, and the size of its log entry if it changes anything. If the entry is too large for the
-        request, write it separately first. Raises CommitTooLargeError, and StoreUnavailableError if that write
-        fails."""
+        request, write it separately first. Raises CommitTooLargeError or StoreUnavailableError."""
         if not self._changes:
             return encode([*self._ops, Op("get", HEAD_KEY)]), None
         changes = encode_changes(self._changes)
@@ -209,9 +199,8 @@ class _ConsulTransaction:
         if len(body) > MAX_REQUEST_BYTES:
             body = encode([*ops, segment.append_op(self._name, b"")])
             if len(body) > MAX_REQUEST_BYTES:
-                raise CommitTooLargeError(
-                    f"Consul accepts at most {MAX_REQUEST_BYTES} bytes in one request; this commit has {len(body)}"
-                )
+                limit = f"Consul accepts at most {MAX_REQUEST_BYTES} bytes in one request"
+                raise CommitTooLargeError(f"{limit}; this commit has {len(body)}")
             await log.write_large(segment, self._name, changes)
         return body, len(changes)
 
@@ -237,10 +226,6 @@ async def _read_revisions(endpoints: ConsulEndpoints, keys: Sequence[str]) -> di
         else:
             return revisions | {pair.key[len(_DATA_PREFIX) :]: pair.modify_index for pair in pairs}
     return revisions
-
-
-def _key(pair: KvPair) -> str:
-    return pair.key
 
 
 def _to_entry(pair: KvPair) -> StoreEntry:

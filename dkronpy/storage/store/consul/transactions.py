@@ -5,22 +5,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
 from dkronpy.storage.store.connections import CallFailureKind
-from dkronpy.storage.store.consul.endpoints import PERMISSION_HINT, ConsulCallError, kv_path
+from dkronpy.storage.store.consul.endpoints import PERMISSION_HINT, ConsulCallError, ConsulEndpoints
 from dkronpy.storage.store.contract import OutcomeUnknownError, StoreFullError, StoreUnavailableError
-
-if TYPE_CHECKING:
-    from dkronpy.storage.store.consul.endpoints import ConsulEndpoints
 
 MAX_REQUEST_BYTES: Final = 512 * 1024
 """Consul's limit for a request: `txn_max_req_len`, or `kv_max_value_size` in older versions."""
 
 _TRANSACTION_STATUSES: Final = frozenset({200, 409})
-_LISTING_STATUSES: Final = frozenset({200, 404})
 _URL_SAFE_PATTERN: Final = re.compile(r"[A-Za-z0-9_/:-]*")
 """Matches the leading part of a key prefix that needs no escaping in a URL."""
 
@@ -103,8 +99,7 @@ async def read(endpoints: ConsulEndpoints, *ops: Op) -> list[KvPair]:
     """Send a read-only transaction, which sees one consistent state. The `get` operations must come first in `ops`.
     Raises TransactionRejectedError or StoreUnavailableError.
 
-    Consul leaves out keys that the token may not read. This function detects that for `get`, `read_tree` for a
-    prefix."""
+    Consul omits keys that the token may not read. This function detects that for `get`, `read_tree` for a prefix."""
     try:
         response = await endpoints.read("txn?consistent", encode(ops), accepted=_TRANSACTION_STATUSES)
     except ConsulCallError as error:
@@ -125,7 +120,7 @@ async def read_tree(endpoints: ConsulEndpoints, *gets: Op, prefix: str) -> list[
     url_safe = _URL_SAFE_PATTERN.match(prefix)
     folder = url_safe[0] if url_safe else ""
     try:
-        names = await endpoints.get(f"{kv_path(folder)}?keys&separator=/&consistent", accepted=_LISTING_STATUSES)
+        names = await endpoints.get(f"kv/{folder}?keys&separator=/&consistent", accepted={200, 404})
     except ConsulCallError as error:
         raise StoreUnavailableError(f"Consul did not answer a read: {error}") from error
     if names.filtered:

@@ -60,7 +60,6 @@ def transaction_number(revision: int) -> int:
 
 
 def log_item_key(transaction: int) -> Item:
-    """Return the key of a transaction's item in the log."""
     return {"p": {"S": "log"}, "k": {"B": (transaction % LOG_RING_SLOTS).to_bytes(4, "big")}}
 
 
@@ -119,14 +118,12 @@ class WaitingCommit:
             self.parts.setdefault(operation.key, _KeyPart([])).operation = operation
         for key in self.parts:
             if len(key.encode()) > MAX_KEY_BYTES:
-                raise CommitTooLargeError(
-                    f"DynamoDB keys can have at most {MAX_KEY_BYTES} bytes; {key[:40]!r}... is longer"
-                )
+                limit = f"DynamoDB keys can have at most {MAX_KEY_BYTES} bytes"
+                raise CommitTooLargeError(f"{limit}; {key[:40]!r}... is longer")
 
     def deletes_existing(self, key: str) -> bool:
         """Return whether the commit deletes a key that exists, as far as this process knows. DynamoDB doesn't report
-        whether a deletion changed anything. So the transaction requires that the key exists, and is retried if it
-        doesn't."""
+        whether a deletion changed anything, so the transaction requires the key, and is retried if it is absent."""
         part = self.parts[key]
         if not isinstance(part.operation, Delete):
             return False
@@ -194,11 +191,9 @@ class TransactionAttempt:
         failed = [reason.get("Code") == _FAILED_CONDITION_CODE for reason in reasons]
         revisions = [revision_of(reason.get("Item")) for reason in reasons]
         keys = zip(self._parts, failed[self._head_item_count :], revisions[self._head_item_count :], strict=True)
-        return (
-            revisions[0] if failed[0] else None,
-            {key: revision for key, has_failed, revision in keys if has_failed},
-            any(reason.get("Code") in _CONTENTION_CODES for reason in reasons),
-        )
+        actual = {key: revision for key, has_failed, revision in keys if has_failed}
+        contended = any(reason.get("Code") in _CONTENTION_CODES for reason in reasons)
+        return revisions[0] if failed[0] else None, actual, contended
 
     def _build_head_items(self) -> list[tuple[str, Item]]:
         """Return the items that check the head and, if anything changes, replace the head and add to the log."""
@@ -216,10 +211,9 @@ class TransactionAttempt:
 
     def _build_item(self, commit: WaitingCommit, key: str) -> tuple[str, Item]:
         part = commit.parts[key]
-        conditions = [
-            f"r = :r{n}" if revision else "attribute_not_exists(r)" for n, revision in enumerate(part.required)
-        ]
-        values: Item = {f":r{n}": {"N": str(revision)} for n, revision in enumerate(part.required) if revision}
+        required = {f":r{n}": revision for n, revision in enumerate(part.required)}
+        conditions = [f"r = {name}" if revision else "attribute_not_exists(r)" for name, revision in required.items()]
+        values: Item = {name: {"N": str(revision)} for name, revision in required.items() if revision}
         if isinstance(part.operation, Delete) and not conditions:
             conditions = ["attribute_exists(r)" if commit.deletes_existing(key) else "attribute_not_exists(r)"]
         fields: Item = {}
@@ -235,7 +229,6 @@ class TransactionAttempt:
 
 
 def head_item(revision: int) -> Item:
-    """Return the head's item for a revision."""
     return {**HEAD_KEY, "r": {"N": str(revision)}, "f": {"N": str(FORMAT_VERSION)}}
 
 
@@ -251,9 +244,9 @@ class CommitBatch:
         """Add a commit if there is room and it has no key in common with the others, because DynamoDB accepts a key
         only once in a transaction. Commits may share a guard on a key that none of them writes."""
         # Two items of the transaction are reserved for the head and the log.
-        if len(self._parts.keys() | commit.parts.keys()) > MAX_TRANSACTION_ITEMS - 2 or (
-            self.commits and self._size + commit.size > MAX_BATCH_BYTES
-        ):
+        if len(self._parts.keys() | commit.parts.keys()) > MAX_TRANSACTION_ITEMS - 2:
+            return False
+        if self.commits and self._size + commit.size > MAX_BATCH_BYTES:
             return False
         for key in self._parts.keys() & commit.parts.keys():
             existing = self._parts[key]
@@ -270,8 +263,7 @@ class CommitBatch:
         return TransactionAttempt(self.commits, [*self._parts], before)
 
     def drop_conflicting(self, actual: Mapping[str, int]) -> list[tuple[WaitingCommit, StoreConflictError]]:
-        """Remove and return the commits that can't be written. `found` holds the true revisions of the keys whose
-        conditions failed."""
+        """Remove and return the commits whose guards have failed. `WaitingCommit.find_conflict` explains `actual`."""
         outcomes = [(commit, commit.find_conflict(actual)) for commit in self.commits]
         kept = [commit for commit, conflict in outcomes if conflict is None]
         self.commits = []

@@ -6,11 +6,12 @@ import asyncio
 import logging
 import re
 import socket
+from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 from aiobotocore.config import AioConfig
@@ -29,14 +30,9 @@ from botocore.exceptions import (
 
 from dkronpy import __version__
 from dkronpy.storage.store.connections import CallFailureKind, create_tls_context
-from dkronpy.storage.store.contract import StoreUnavailableError
+from dkronpy.storage.store.contract import StoreAccess, StoreUnavailableError
 from dkronpy.util.files.text import file_version
 from dkronpy.util.threads import StallSafeReader
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from dkronpy.storage.store.contract import StoreAccess
 
 log = logging.getLogger(__name__)
 
@@ -49,18 +45,14 @@ _AWS_HOST_PATTERN: Final = re.compile(
     r"(?:.*\.)?dynamodb(?:-fips)?\.([a-z0-9-]+)\.(?:vpce\.)?(?:amazonaws\.com|api\.aws).*"
 )
 _TABLE_NAME_PATTERN: Final = re.compile(r"[A-Za-z0-9_.-]{3,255}")
-_BUSY_CODES: Final = frozenset(
-    {
-        *("LimitExceededException", "ProvisionedThroughputExceededException", "RequestLimitExceeded"),
-        *("ThrottlingException", "TransactionConflictException", "TransactionInProgressException"),
-    }
-)
-_ACCESS_DENIED_CODES: Final = frozenset(
-    {
-        *("AccessDeniedException", "IncompleteSignatureException", "InvalidSignatureException"),
-        *("MissingAuthenticationTokenException", "UnrecognizedClientException"),
-    }
-)
+_BUSY_CODES: Final = {
+    *("LimitExceededException", "ProvisionedThroughputExceededException", "RequestLimitExceeded"),
+    *("ThrottlingException", "TransactionConflictException", "TransactionInProgressException"),
+}
+_ACCESS_DENIED_CODES: Final = {
+    *("AccessDeniedException", "IncompleteSignatureException", "InvalidSignatureException"),
+    *("MissingAuthenticationTokenException", "UnrecognizedClientException"),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +68,7 @@ class TableAddress:
 
 
 def parse_table_address(text: str) -> TableAddress:
-    """Parse `REGION/TABLE`, `https://HOST/TABLE` or `HOST:PORT/TABLE`; the table is optional in each. Raises
-    ValueError."""
+    """Parse `REGION/TABLE`, `https://HOST/TABLE` or `HOST:PORT/TABLE`. The table is optional. Raises ValueError."""
     invalid_address = ValueError(f"{text!r} is not a DynamoDB table: write REGION/TABLE, or https://HOST:PORT/TABLE")
     if "://" not in text:
         first, _, table = text.partition("/")
@@ -168,10 +159,8 @@ class DynamoDbClient:
         self._address = address
         self._access = access
         self._pool: _BotoPool | None = None
-        self._files = _credential_files(access)
-        self._file_versions = StallSafeReader(
-            "the files of DynamoDB", lambda: [file_version(file) for file in self._files]
-        )
+        files = _credential_files(access)
+        self._file_versions = StallSafeReader("the files of DynamoDB", lambda: [file_version(file) for file in files])
         self._loaded_versions: object = None
         """The versions of the files when they were last read."""
         self._renewal: asyncio.Task[None] | None = None
@@ -210,8 +199,7 @@ class DynamoDbClient:
             await old.close()
 
     async def _connect(self) -> _BotoPool:
-        """Create a connection pool. Raises DynamoDbError, and StoreUnavailableError for a certificate that can't be
-        used."""
+        """Create a connection pool. Raises DynamoDbError, and StoreUnavailableError for an unusable certificate."""
         ca, cert, key = self._access.tls_files
         if any(self._access.tls_files):
             await asyncio.to_thread(create_tls_context, "DynamoDB", self._access)  # checks the files

@@ -7,26 +7,29 @@ Waiting commits of one process share the next transaction."""
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import AsyncExitStack, suppress
 from itertools import chain
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from dkronpy.storage.store.contract import CompactedError, Page, Store, StoreEntry
-from dkronpy.storage.store.dynamodb.batch import WaitingCommit, sort_key, transaction_number
+from dkronpy.storage.store.contract import (
+    CompactedError,
+    Guard,
+    Operation,
+    Page,
+    Store,
+    StoreAccess,
+    StoreEntry,
+    StoreOptions,
+)
+from dkronpy.storage.store.dynamodb.batch import TransactionAttempt, WaitingCommit, sort_key, transaction_number
 from dkronpy.storage.store.dynamodb.client import parse_table_address
 from dkronpy.storage.store.dynamodb.table import DynamoDbTable
 from dkronpy.storage.store.dynamodb.writer import TransactionQueue
 from dkronpy.storage.store.shared import ChangeLogStore
-from dkronpy.storage.store.watches import Watches
+from dkronpy.storage.store.watches import Commit, Watches
 
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Sequence
-
-    from dkronpy.storage.store.contract import Guard, Operation, StoreAccess, StoreOptions
-    from dkronpy.storage.store.dynamodb.batch import TransactionAttempt
-    from dkronpy.storage.store.watches import Commit
-
-
+_MAX_PARALLEL_READS: Final = 8
 MIN_POLL_INTERVAL_SECONDS: Final = 0.05
 """The time until the next poll after a poll has found changes."""
 MAX_POLL_INTERVAL_SECONDS: Final = 0.25
@@ -51,19 +54,16 @@ class TableLog:
             self._wake.set()
 
     async def read_after(self, revision: int) -> Sequence[Commit]:
-        """Implement `ChangeLog.read_after`. Reading starts at the transaction of `revision`, which may hold later
-        commits."""
-        newest = await self._table.read_revision()
-        _check_not_restored(transaction_number(revision), transaction_number(newest))
-        async for commits, _ in self._table.read_changes(
-            max(transaction_number(revision), 1), transaction_number(newest)
-        ):
+        # Reading starts at the transaction of `revision` itself, because that may hold later commits.
+        first = transaction_number(revision)
+        newest = transaction_number(await self._table.read_revision())
+        _check_not_restored(first, newest)
+        async for commits, _ in self._table.read_changes(max(first, 1), newest):
             if newer := [events for events in commits if events[0].revision > revision]:
                 return newer
         return ()
 
     async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit], None]:
-        """Implement `ChangeLog.follow`."""
         clock = asyncio.get_running_loop().time
         next_transaction = max(transaction_number(revision), 1)
         delay = MIN_POLL_INTERVAL_SECONDS
@@ -80,18 +80,15 @@ class TableLog:
                 elif self._own_transactions or clock() >= due:  # other servers' transactions came in between
                     newest = transaction_number(await self._table.read_revision())
                     _check_not_restored(next_transaction - 1, newest)
-                    delay = (
-                        MIN_POLL_INTERVAL_SECONDS
-                        if next_transaction <= newest
-                        else min(delay * _POLL_GROWTH_FACTOR, MAX_POLL_INTERVAL_SECONDS)
-                    )
+                    if next_transaction <= newest:
+                        delay = MIN_POLL_INTERVAL_SECONDS
+                    else:
+                        delay = min(delay * _POLL_GROWTH_FACTOR, MAX_POLL_INTERVAL_SECONDS)
                     async for commits, last in self._table.read_changes(next_transaction, newest):
                         next_transaction = last + 1
                         yield [events for events in commits if events[0].revision > revision]
-                    for transaction in [
-                        transaction for transaction in self._own_transactions if transaction < next_transaction
-                    ]:
-                        del self._own_transactions[transaction]
+                    for number in [number for number in self._own_transactions if number < next_transaction]:
+                        del self._own_transactions[number]
                     yield ()
                     due = clock() + delay
                 else:
@@ -105,13 +102,8 @@ class TableLog:
 
 
 def _check_not_restored(read: int, newest: int) -> None:
-    """Raise CompactedError if the table has fewer transactions than were already read: it was restored from a
-    backup."""
     if newest < read:
         raise CompactedError(f"the table was restored from a backup: transaction {read} is gone")
-
-
-_MAX_PARALLEL_READS: Final = 8
 
 
 class DynamoDbStore(ChangeLogStore[TransactionQueue]):
@@ -154,7 +146,8 @@ class DynamoDbStore(ChangeLogStore[TransactionQueue]):
         """Implement `Store.list`. DynamoDB reads a page item by item while other servers write. So the commits that
         happened meanwhile are read from the log and applied, and the page shows the state at one revision."""
         table = self._require_open().table
-        first, last = sort_key(prefix), sort_key(prefix) + b"\xff"  # UTF-8 never uses this byte
+        first = sort_key(prefix)
+        last = first + b"\xff"  # UTF-8 never uses this byte
         if after:
             first = max(first, sort_key(after) + b"\0")
         if first > last:

@@ -5,17 +5,20 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import AsyncGenerator, Generator, Sequence
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from botocore.exceptions import BotoCoreError
 
 from dkronpy.storage.store.connections import CallFailureKind
-from dkronpy.storage.store.contract import CompactedError, StoreEntry, StoreError, StoreUnavailableError
+from dkronpy.storage.store.contract import CompactedError, StoreAccess, StoreEntry, StoreError, StoreUnavailableError
 from dkronpy.storage.store.dynamodb.batch import (
     FORMAT_VERSION,
     HEAD_KEY,
     LOG_RING_SLOTS,
+    Item,
+    TransactionAttempt,
     decode_log_item,
     head_item,
     item_key,
@@ -23,14 +26,8 @@ from dkronpy.storage.store.dynamodb.batch import (
     revision_of,
     transaction_number,
 )
-from dkronpy.storage.store.dynamodb.client import DynamoDbClient, DynamoDbError
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Generator, Sequence
-
-    from dkronpy.storage.store.contract import StoreAccess, StoreEvent
-    from dkronpy.storage.store.dynamodb.batch import Item, TransactionAttempt
-    from dkronpy.storage.store.dynamodb.client import TableAddress
+from dkronpy.storage.store.dynamodb.client import DynamoDbClient, DynamoDbError, TableAddress
+from dkronpy.storage.store.watches import Commit
 
 CREATE_TABLE_TIMEOUT_SECONDS: Final = 60.0
 
@@ -44,7 +41,8 @@ _VISIBILITY_POLL_SECONDS: Final = 0.01
 
 
 class DynamoDbTable:
-    """A connection to a table. The timeout limits each request, and each read with its retries."""
+    """A connection to a table. The timeout limits each request, and each read with its retries. A read that fails
+    raises StoreUnavailableError."""
 
     def __init__(self, address: TableAddress, access: StoreAccess) -> None:
         self.address = address
@@ -53,8 +51,7 @@ class DynamoDbTable:
         self._client = DynamoDbClient(address, access)
 
     async def open(self) -> None:
-        """Connect, and create the table if it is missing. Raises StoreUnavailableError. Call `close` even if this
-        fails."""
+        """Connect, and create a missing table. Raises StoreUnavailableError. Call `close` even if this fails."""
         try:
             await self._client.open()
             await self._prepare_with_retries()
@@ -66,8 +63,7 @@ class DynamoDbTable:
         await self._client.close()
 
     async def read_revision(self, *, at_least: int = 0) -> int:
-        """Return the newest revision. Wait until it reaches `at_least`, a revision that was already read. Raises
-        StoreUnavailableError."""
+        """Return the newest revision. Wait until it reaches `at_least`, a revision that was already read."""
         while True:
             response = await self._read("get_item", Key=HEAD_KEY, ConsistentRead=True)
             if "Item" not in response:
@@ -77,22 +73,17 @@ class DynamoDbTable:
             await asyncio.sleep(_VISIBILITY_POLL_SECONDS)
 
     async def get(self, key: str) -> StoreEntry | None:
-        """Return the key's newest value. Raises StoreUnavailableError."""
         response = await self._read("get_item", Key=item_key(key), ConsistentRead=True)
         return _to_entry(response["Item"]) if "Item" in response else None
 
     async def read_entries(self, first: bytes, last: bytes, limit: int) -> list[StoreEntry]:
-        """Return up to `limit` entries in order, each in its state at some time during the call. Raises
-        StoreUnavailableError."""
+        """Return up to `limit` entries in order, each in its state at some time during the call."""
         items = await self._query("keys", first, last, limit)
         return [_to_entry(item) for item in items]
 
-    async def read_changes(
-        self, first: int, last: int
-    ) -> AsyncGenerator[tuple[Sequence[tuple[StoreEvent, ...]], int], None]:
+    async def read_changes(self, first: int, last: int) -> AsyncGenerator[tuple[Sequence[Commit], int]]:
         """Yield the commits of the transactions from `first` to `last`, both included, in order. Each portion comes
-        with the number of its last transaction. Raises StoreUnavailableError, and CompactedError if the log no longer
-        has them."""
+        with the number of its last transaction. Raises CompactedError if the log no longer has them."""
         deadline = time.monotonic() + self._timeout
         while first <= last:
             if last - first >= LOG_RING_SLOTS:
@@ -105,19 +96,17 @@ class DynamoDbTable:
             elif time.monotonic() < deadline:  # a transaction's items do not appear all at once
                 await asyncio.sleep(_VISIBILITY_POLL_SECONDS)
             else:
-                raise StoreUnavailableError(
-                    f"the table {self.address} has lost transaction {first}: restart all servers"
-                )
+                fix = "restart all servers"
+                raise StoreUnavailableError(f"the table {self.address} has lost transaction {first}: {fix}")
 
-    async def _read_log(self, first: int, last: int) -> tuple[list[tuple[StoreEvent, ...]], int]:
+    async def _read_log(self, first: int, last: int) -> tuple[list[Commit], int]:
         """Read as much of the log from transaction `first` to `last` as one request allows. Return the commits, and the
         number of the last transaction that was found."""
-        last = min(
-            last, first + _MAX_TRANSACTIONS_PER_QUERY - 1, first // LOG_RING_SLOTS * LOG_RING_SLOTS + LOG_RING_SLOTS - 1
-        )  # a query can't cross the end of the ring
+        ring_end = (first // LOG_RING_SLOTS + 1) * LOG_RING_SLOTS - 1  # a query can't cross the end of the ring
+        last = min(last, first + _MAX_TRANSACTIONS_PER_QUERY - 1, ring_end)
         keys = [log_item_key(transaction)["k"]["B"] for transaction in (first, last)]
         items = {item["k"]["B"]: item for item in await self._query("log", keys[0], keys[1], last - first + 1)}
-        commits: list[tuple[StoreEvent, ...]] = []
+        commits: list[Commit] = []
         for transaction in range(first, last + 1):
             item = items.get(log_item_key(transaction)["k"]["B"])
             stored_transaction = transaction_number(revision_of(item))
@@ -130,11 +119,8 @@ class DynamoDbTable:
 
     async def transact(self, attempt: TransactionAttempt) -> None:
         """Send a transaction. Raises DynamoDbError."""
-        await self._client.call(
-            "transact_write_items",
-            TransactItems=attempt.items(self.address.table),
-            ClientRequestToken=attempt.token,
-        )
+        items = attempt.items(self.address.table)
+        await self._client.call("transact_write_items", TransactItems=items, ClientRequestToken=attempt.token)
 
     async def was_written(self, attempt: TransactionAttempt) -> bool | None:
         """Return whether DynamoDB carried out a transaction, or None if the log doesn't show that (yet). The head must
@@ -190,8 +176,7 @@ class DynamoDbTable:
             await asyncio.sleep(0.2)
 
     async def _prepare(self) -> None:
-        """Create the table and its head if they are missing, and check that they are dkronpy's. Raises DynamoDbError,
-        StoreError."""
+        """Create the table and its head if they are missing, and check that they are dkronpy's."""
         deadline = time.monotonic() + CREATE_TABLE_TIMEOUT_SECONDS
         created = False
         while True:
@@ -201,9 +186,8 @@ class DynamoDbTable:
                 )
             except DynamoDbError as failed:
                 if failed.code == "ValidationException":
-                    raise StoreError(
-                        f"the table {self.address} belongs to another program: name another one, and dkronpy creates it"
-                    ) from failed
+                    fix = "name another one, and dkronpy creates it"
+                    raise StoreError(f"the table {self.address} belongs to another program: {fix}") from failed
                 if failed.code != "ResourceNotFoundException" or time.monotonic() > deadline:
                     raise
                 if created:

@@ -9,8 +9,9 @@ import asyncio
 import logging
 import random
 from collections import deque
+from collections.abc import Callable, Iterable, Sequence
 from copy import copy
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from dkronpy.storage.store.connections import (
     COMMIT_TIMEOUT_FACTOR,
@@ -19,16 +20,11 @@ from dkronpy.storage.store.connections import (
     WriteTurns,
 )
 from dkronpy.storage.store.contract import OutcomeUnknownError, StoreError, StoreUnavailableError, is_lease_renewal
-from dkronpy.storage.store.dynamodb.batch import CommitBatch
+from dkronpy.storage.store.dynamodb.batch import CommitBatch, Item, TransactionAttempt, WaitingCommit
 from dkronpy.storage.store.dynamodb.client import DynamoDbError
+from dkronpy.storage.store.dynamodb.table import DynamoDbTable
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.tasks import translate_spurious_cancel
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    from dkronpy.storage.store.dynamodb.batch import Item, TransactionAttempt, WaitingCommit
-    from dkronpy.storage.store.dynamodb.table import DynamoDbTable
 
 log = logging.getLogger(__name__)
 
@@ -41,9 +37,8 @@ _MAX_BATCH_CANDIDATES: Final = 256
 
 
 class TransactionQueue:
-    """The only writer to the table in this process. A transaction may take `seconds` longer than the previous
-    transaction took, and that time starts again if it is superseded. `on_written` is called after each successful
-    transaction."""
+    """The only writer to the table in this process. A transaction may take `seconds` longer than the previous one took,
+    and that time starts again if it is superseded. `on_written` is called after each success."""
 
     def __init__(
         self, table: DynamoDbTable, *, seconds: float, on_written: Callable[[TransactionAttempt], None]
@@ -120,7 +115,8 @@ class TransactionQueue:
                 while batch.commits:
                     if self._newest is None:
                         self._newest = await self.table.read_revision()
-                    attempt, sent = batch.build_attempt(self._newest), clock()
+                    attempt = batch.build_attempt(self._newest)
+                    sent = clock()
                     reasons = await self._send(attempt)
                     if reasons is None:
                         # The transaction has succeeded, so the pause below must not run into the timeout.
@@ -136,16 +132,12 @@ class TransactionQueue:
         except (TimeoutError, StoreUnavailableError) as error:
             self._newest = None
             reason = str(error) or self._last_failure
+            address = self.table.address
             if attempt is not None and attempt.may_be_written:
                 _fail(batch.commits, OutcomeUnknownError(f"DynamoDB did not answer a commit: {reason}"))
             else:
-                _fail(
-                    batch.commits,
-                    StoreUnavailableError(f"DynamoDB rejected a commit at {self.table.address}: {reason}"),
-                )
-            _fail(
-                self._waiting, StoreUnavailableError(f"DynamoDB accepts no commits at {self.table.address}: {reason}")
-            )
+                _fail(batch.commits, StoreUnavailableError(f"DynamoDB rejected a commit at {address}: {reason}"))
+            _fail(self._waiting, StoreUnavailableError(f"DynamoDB accepts no commits at {address}: {reason}"))
             self._waiting.clear()
 
     async def _send(self, attempt: TransactionAttempt) -> Sequence[Item] | None:

@@ -7,12 +7,9 @@ import os
 import sqlite3
 import tempfile
 from contextlib import ExitStack, closing, suppress
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from dkronpy.storage.store.contract import StoreError, StoreFullError, StoreUnavailableError
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 WAL_SIZE_LIMIT_BYTES = 16 << 20
 """The write-ahead log is cut back to this size after a burst."""
@@ -43,8 +40,7 @@ _PROBE_BYTES = 1 << 16
 
 def open_file(path: Path, connections: int) -> tuple[list[sqlite3.Connection], int]:
     """Open the file `connections` times, and return the connections and the newest revision. Only one thread at a time
-    may use a connection. A missing file is created, readable only by its owner. Raises StoreUnavailableError or
-    StoreFullError."""
+    may use a connection. A missing file is created, readable only by its owner. Raises StoreError."""
     with ExitStack() as undo:
         try:
             _create_private_file(path)
@@ -88,28 +84,21 @@ def _connect(path: Path) -> sqlite3.Connection:
 
 def _prepare(db: sqlite3.Connection, path: Path) -> int:
     """Check that the file is dkronpy's and sound, create the tables if it is new, and return its newest revision."""
-    application, version, tables = (
-        db.execute(query).fetchone()[0]
-        for query in ("PRAGMA application_id", "PRAGMA user_version", "SELECT count(*) FROM sqlite_master")
-    )
+    (application,) = db.execute("PRAGMA application_id").fetchone()
+    (version,) = db.execute("PRAGMA user_version").fetchone()
+    (tables,) = db.execute("SELECT count(*) FROM sqlite_master").fetchone()
     is_new = application == 0 and tables == 0
     if not is_new and application != _APPLICATION_ID:
-        raise StoreUnavailableError(
-            f"{path} is a database of another program: move it away, or choose another data directory"
-        )
+        raise _file_error(path, "is a database of another program: move it away, or choose another data directory")
     if version > _FORMAT_VERSION:
-        raise StoreUnavailableError(
-            f"{path} was written by a newer version of dkronpy: install that version or a later one"
-        )
+        raise _file_error(path, "was written by a newer version of dkronpy: install that version or a later one")
     if db.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
-        raise StoreUnavailableError(
-            f"{path} is on a file system without shared memory: choose a data directory on a local disk"
-        )
+        raise _file_error(path, "is on a file system without shared memory: choose a data directory on a local disk")
     if is_new:
         db.executescript(_SCHEMA_SQL)
     finding = db.execute("PRAGMA quick_check(1)").fetchone()[0]
     if finding != "ok":
-        raise _corruption_error(path, finding)
+        raise _file_error(path, f"is damaged ({finding}): restore it from a backup")
     return db.execute("SELECT revision FROM meta").fetchone()[0]
 
 
@@ -124,17 +113,15 @@ def to_store_error(error: Exception, path: Path) -> StoreError:
         return StoreFullError(f"no space left for {path}: free some on its disk, or raise its quota")
     match result_code(error):
         case sqlite3.SQLITE_NOTADB:
-            return StoreUnavailableError(
-                f"{path} is not a database: restore it from a backup, or move it away to start empty"
-            )
+            return _file_error(path, "is not a database: restore it from a backup, or move it away to start empty")
         case sqlite3.SQLITE_CORRUPT:
-            return _corruption_error(path, str(error))
+            return _file_error(path, f"is damaged ({error}): restore it from a backup")
         case _:
-            return StoreUnavailableError(f"{path} can't be used: {error}")
+            return _file_error(path, f"can't be used: {error}")
 
 
-def _corruption_error(path: Path, finding: str) -> StoreUnavailableError:
-    return StoreUnavailableError(f"{path} is damaged ({finding}): restore it from a backup")
+def _file_error(path: Path, problem: str) -> StoreUnavailableError:
+    return StoreUnavailableError(f"{path} {problem}")
 
 
 def is_full(error: Exception, path: Path) -> bool:

@@ -14,12 +14,16 @@ import sqlite3
 import sys
 import threading
 import time
+from collections.abc import AsyncIterator, Collection, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from copy import copy
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeVar
+from pathlib import Path
+from typing import TypeVar
 
 from dkronpy.storage.store.contract import (
+    Guard,
+    Operation,
     OutcomeUnknownError,
     Page,
     Put,
@@ -28,17 +32,12 @@ from dkronpy.storage.store.contract import (
     StoreEntry,
     StoreError,
     StoreEvent,
+    StoreOptions,
     StoreUnavailableError,
     check_size,
 )
 from dkronpy.storage.store.embedded.file import is_full, is_low_on_space, open_file, result_code, to_store_error
 from dkronpy.storage.store.watches import ChangeFeed
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Collection, Generator, Iterable, Iterator, Sequence
-    from pathlib import Path
-
-    from dkronpy.storage.store.contract import Guard, Operation, StoreOptions
 
 log = logging.getLogger(__name__)
 
@@ -69,9 +68,8 @@ class SqliteStore(Store):
         self._opened: _OpenFile | None = None
 
     async def open(self) -> None:
-        """Open the file. Raises StoreFullError, or StoreUnavailableError if it is read-only, damaged or another
-        program's."""
-        self._opened = await asyncio.to_thread(_start, self._path, asyncio.get_running_loop())
+        """Open the file. Raises StoreFullError, or StoreUnavailableError if it is read-only, damaged or foreign."""
+        self._opened = await asyncio.to_thread(_OpenFile, self._path, asyncio.get_running_loop())
 
     async def close(self) -> None:
         parts = self._opened
@@ -126,30 +124,20 @@ def create(options: StoreOptions) -> Store:
     return SqliteStore(options.file)
 
 
-@dataclass(frozen=True, slots=True)
 class _OpenFile:
     """The parts of an open store. The writer's connection closes last, because the last close runs a checkpoint."""
 
-    feed: ChangeFeed
-    writer: _WriterThread
-    get_db: sqlite3.Connection
-    list_db: sqlite3.Connection
-    list_lock: asyncio.Lock
-    """The lock is held while `list_db` is in a transaction."""
-
-
-def _start(path: Path, loop: asyncio.AbstractEventLoop) -> _OpenFile:
-    (db, get_db, list_db), revision = open_file(path, 3)
-    feed = ChangeFeed(revision)
-    writer = _WriterThread(path, db, revision, loop, feed)
-    writer.start()
-    return _OpenFile(feed, writer, get_db, list_db, asyncio.Lock())
+    def __init__(self, path: Path, loop: asyncio.AbstractEventLoop) -> None:
+        (write_db, self.get_db, self.list_db), revision = open_file(path, 3)
+        self.list_lock = asyncio.Lock()
+        """The lock is held while `list_db` is in a transaction."""
+        self.feed = ChangeFeed(revision)
+        self.writer = _WriterThread(path, write_db, loop, self.feed)
+        self.writer.start()
 
 
 @dataclass(slots=True)
 class _QueuedCommit:
-    """A commit that waits to be written, and its outcome."""
-
     guards: Sequence[Guard]
     operations: Sequence[Operation]
     future: asyncio.Future[int]
@@ -159,13 +147,11 @@ class _QueuedCommit:
 class _WriterThread(threading.Thread):
     """Writes all commits. It is a daemon thread, so a process that ends without closing the store does not hang."""
 
-    def __init__(
-        self, path: Path, db: sqlite3.Connection, revision: int, loop: asyncio.AbstractEventLoop, feed: ChangeFeed
-    ) -> None:
+    def __init__(self, path: Path, db: sqlite3.Connection, loop: asyncio.AbstractEventLoop, feed: ChangeFeed) -> None:
         super().__init__(name="store-writer", daemon=True)
         self._path = path
         self._db = db
-        self._revision = revision
+        self._revision = feed.newest
         self._loop = loop
         self._feed = feed
         self._accepted: list[_QueuedCommit] = []
@@ -181,9 +167,8 @@ class _WriterThread(threading.Thread):
         return future
 
     def _gather(self, iterations: int, deadline: float) -> None:
-        """Let the event loop run a few times, so that API requests that have already arrived can add their commits to
-        this batch. Otherwise the thread would write the first commit alone. An idle loop needs microseconds for
-        this."""
+        """Let the event loop run a few times, which takes an idle loop microseconds. API requests that have already
+        arrived can then add their commits to this batch. Otherwise the thread would write the first commit alone."""
         if iterations and time.monotonic() < deadline:
             self._loop.call_soon(self._gather, iterations - 1, deadline)
         else:
@@ -280,18 +265,15 @@ class _WriterThread(threading.Thread):
         """Write one transaction: read the revisions that matter, decide each commit in the state that the earlier ones
         left, and write each key's final value."""
         self._db.execute("BEGIN IMMEDIATE")
-        revisions = self._read_revisions(
-            {part.key for commit in batch for part in (*commit.guards, *commit.operations) if not isinstance(part, Put)}
-        )
+        parts = (part for commit in batch for part in (*commit.guards, *commit.operations))
+        revisions = self._read_revisions({part.key for part in parts if not isinstance(part, Put)})
         newest = self._revision
         final: dict[str, StoreEvent] = {}
         published: list[tuple[StoreEvent, ...]] = []
         for commit in batch:
-            failed_key = next(
-                (guard.key for guard in commit.guards if revisions.get(guard.key, 0) != guard.revision), None
-            )
-            if failed_key is not None:
-                commit.outcome = StoreConflictError(failed_key)
+            failed_keys = [guard.key for guard in commit.guards if revisions.get(guard.key, 0) != guard.revision]
+            if failed_keys:
+                commit.outcome = StoreConflictError(failed_keys[0])
                 continue
             changes = [op for op in commit.operations if isinstance(op, Put) or revisions.get(op.key, 0)]
             if changes:
@@ -312,10 +294,8 @@ class _WriterThread(threading.Thread):
     def _read_revisions(self, keys: Iterable[str]) -> dict[str, int]:
         revisions: dict[str, int] = {}
         for chunk in _chunks([*keys]):
-            placeholders = ",".join("?" * len(chunk))
-            revisions.update(
-                self._db.execute(f"SELECT key, revision FROM kv WHERE key IN ({placeholders})", chunk).fetchall()
-            )
+            statement = f"SELECT key, revision FROM kv WHERE key IN ({','.join('?' * len(chunk))})"
+            revisions.update(self._db.execute(statement, chunk).fetchall())
         return revisions
 
     def _write_events(self, events: Collection[StoreEvent], newest: int) -> None:

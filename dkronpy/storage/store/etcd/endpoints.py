@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import suppress
+from collections.abc import Awaitable, Sequence
+from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import grpc
 from aetcd import rpc
@@ -18,16 +19,10 @@ from dkronpy.storage.store.connections import (
     find_failing_endpoints,
     parse_endpoints,
 )
-from dkronpy.storage.store.contract import OutcomeUnknownError, StoreError, StoreUnavailableError
+from dkronpy.storage.store.contract import OutcomeUnknownError, StoreAccess, StoreError, StoreUnavailableError
 from dkronpy.util.tasks import translate_spurious_cancel
 from dkronpy.util.tls.grpc import channel_credentials
 from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Sequence
-    from contextlib import AbstractContextManager
-
-    from dkronpy.storage.store.contract import StoreAccess
 
 log = logging.getLogger(__name__)
 
@@ -56,17 +51,15 @@ _LEADER_METADATA: Final = (("hasleader", "true"),)
 _NO_USER_TEXT: Final = "user name is empty"
 TOO_MANY_OPERATIONS_TEXT: Final = "too many operations"
 """Part of etcd's error for a transaction that exceeds its `--max-txn-ops`."""
-_REJECTED_CODES: Final = frozenset(
-    {
-        rpc.StatusCode.FAILED_PRECONDITION,
-        rpc.StatusCode.INVALID_ARGUMENT,
-        rpc.StatusCode.NOT_FOUND,
-        rpc.StatusCode.OUT_OF_RANGE,
-        rpc.StatusCode.PERMISSION_DENIED,
-        rpc.StatusCode.RESOURCE_EXHAUSTED,
-        rpc.StatusCode.UNIMPLEMENTED,
-    }
-)
+_REJECTED_CODES: Final = {
+    rpc.StatusCode.FAILED_PRECONDITION,
+    rpc.StatusCode.INVALID_ARGUMENT,
+    rpc.StatusCode.NOT_FOUND,
+    rpc.StatusCode.OUT_OF_RANGE,
+    rpc.StatusCode.PERMISSION_DENIED,
+    rpc.StatusCode.RESOURCE_EXHAUSTED,
+    rpc.StatusCode.UNIMPLEMENTED,
+}
 
 
 def parse_etcd_endpoints(access: StoreAccess) -> tuple[list[str], bool]:
@@ -101,8 +94,7 @@ def describe_error(error: rpc.AioRpcError) -> str:
 
 
 def raise_if_closed(error_type: type[StoreError] = StoreUnavailableError) -> AbstractContextManager[None]:
-    """Raise `error_type` if the connection is closed during a call, which grpc signals by cancelling the waiting
-    task."""
+    """Raise `error_type` if the connection closes during a call, which grpc signals by cancelling the task."""
     return translate_spurious_cancel(error_type("the connection to etcd was closed"))
 
 
@@ -159,9 +151,8 @@ class EtcdConnection:
         Raises StoreUnavailableError."""
         try:
             with raise_if_closed():
-                response = await rpc.ClusterStub(self._channel).MemberList(
-                    rpc.MemberListRequest(), timeout=self._seconds, metadata=self.metadata
-                )
+                stub = rpc.ClusterStub(self._channel)
+                response = await stub.MemberList(rpc.MemberListRequest(), timeout=self._seconds, metadata=self.metadata)
         except rpc.AioRpcError as error:
             if classify_error(error) is CallFailureKind.REJECTED:
                 return []
@@ -180,6 +171,10 @@ class EtcdConnection:
             return error.code() is rpc.StatusCode.PERMISSION_DENIED
         return True
 
+    def probe(self, seconds: float) -> Awaitable[rpc.RangeResponse]:
+        """Read an arbitrary key. That needs a quorum, and the response has the cluster's revision and Raft term."""
+        return self.kv.Range(rpc.RangeRequest(key=b"\0", keys_only=True), timeout=seconds, metadata=self.metadata)
+
     def read_range(self, request: rpc.RangeRequest) -> Awaitable[rpc.RangeResponse]:
         return self.kv.Range(request, timeout=self._seconds, metadata=self.metadata)
 
@@ -189,11 +184,10 @@ class EtcdConnection:
     async def commit(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
         """Send a transaction. Raises grpc's errors, and OutcomeUnknownError as soon as etcd has another leader, because
         a member never responds to a request that it has forwarded to a leader that died."""
+        loop = asyncio.get_running_loop()
         try:
             async with asyncio.timeout(None) as abort:
-                timer = asyncio.get_running_loop().call_later(
-                    _COMMIT_OVERDUE_SECONDS, self._mark_overdue, abort, self.term
-                )
+                timer = loop.call_later(_COMMIT_OVERDUE_SECONDS, self._mark_overdue, abort, self.term)
                 try:
                     with raise_if_closed(OutcomeUnknownError):
                         response = await self.transact(request)
@@ -222,19 +216,16 @@ class EtcdConnection:
             await asyncio.sleep(_ELECTION_POLL_SECONDS)
 
     async def _fetch_status(self) -> rpc.StatusResponse | None:
-        """Return the member's status, or None if it doesn't say. Raises StoreUnavailableError if the connection is
-        closed."""
+        """Return the member's status, or None if it doesn't say. A closed connection raises StoreUnavailableError."""
         try:
             with raise_if_closed():
-                return await rpc.MaintenanceStub(self._channel).Status(
-                    rpc.StatusRequest(), timeout=self._seconds, metadata=self.metadata
-                )
+                stub = rpc.MaintenanceStub(self._channel)
+                return await stub.Status(rpc.StatusRequest(), timeout=self._seconds, metadata=self.metadata)
         except rpc.AioRpcError as error:
             log.debug("etcd at %s does not report its status: %s", self.endpoint, describe_error(error))
             return None
 
     def open_watch(self) -> rpc.WatchCall:
-        """Open a stream for one watch."""
         call = rpc.WatchStub(self._channel).Watch(metadata=self.metadata)
         self.watches.add(call)
         return call
@@ -285,17 +276,13 @@ class EtcdEndpoints(Failover[str, EtcdConnection]):
 
     async def _connect(self, endpoint: str) -> EtcdConnection:
         """Connect, and check that the member can answer a read that needs a quorum."""
-        connection = EtcdConnection(endpoint, await self._open_channel(endpoint), self._access.timeout)
+        connection = await self._open_connection(endpoint)
         self.connections = {each for each in self.connections if not each.closed} | {connection}
         try:
             with raise_if_closed():
                 if self._access.user:
                     await connection.log_in(self._access.user, self._access.password, self._connect_timeout)
-                any_key = rpc.RangeRequest(key=b"\0", keys_only=True)
-                response = await connection.kv.Range(
-                    any_key, timeout=self._connect_timeout, metadata=connection.metadata
-                )
-                connection.term = response.header.raft_term
+                connection.term = (await connection.probe(self._connect_timeout)).header.raft_term
         except rpc.AioRpcError as error:
             if error.code() is not rpc.StatusCode.PERMISSION_DENIED:  # the user may have access to other keys
                 await connection.close()
@@ -308,16 +295,17 @@ class EtcdEndpoints(Failover[str, EtcdConnection]):
             raise
         return connection
 
-    async def _open_channel(self, endpoint: str) -> rpc.Channel:
+    async def _open_connection(self, endpoint: str) -> EtcdConnection:
         if self._tls and not endpoint.startswith(UNIX_SOCKET_PREFIX):
-            current_credentials = await asyncio.to_thread(load_credentials, self._access)
-            return rpc.secure_channel(endpoint, current_credentials, options=_CHANNEL_OPTIONS)
-        return rpc.insecure_channel(endpoint, options=_CHANNEL_OPTIONS)
+            credentials = await asyncio.to_thread(load_credentials, self._access)
+            channel = rpc.secure_channel(endpoint, credentials, options=_CHANNEL_OPTIONS)
+        else:
+            channel = rpc.insecure_channel(endpoint, options=_CHANNEL_OPTIONS)
+        return EtcdConnection(endpoint, channel, self._access.timeout)
 
     async def failing_members(self) -> dict[str, str]:
-        """Implement `Store.failing_members`. If the settings name only some members, also probe all members at their
-        advertised addresses. Those results only count if most of the addresses work, because they may be for another
-        network."""
+        """Implement `Store.failing_members`. If the settings name only some members, also probe the addresses that all
+        members advertise. These may be for another network, so they only count if most of them work."""
         members = await (await self.connection()).list_members()
         faults = await find_failing_endpoints(self._endpoints, self._diagnose)
         if len(members) > len(self._endpoints):
@@ -327,18 +315,16 @@ class EtcdEndpoints(Failover[str, EtcdConnection]):
         return faults
 
     async def _diagnose(self, endpoint: str) -> str:
-        """Return why a member can't serve a read, or an empty string. No login is needed: a refusal shows that it
-        works."""
-        channel = await self._open_channel(endpoint)
+        """Return why a member can't serve a read, or "". No login is needed, because a refusal shows that it works."""
+        connection = await self._open_connection(endpoint)
         try:
             with raise_if_closed():
-                request = rpc.RangeRequest(key=b"\0", keys_only=True)
-                await rpc.KVStub(channel).Range(request, timeout=self._access.timeout, metadata=_LEADER_METADATA)
+                await connection.probe(self._access.timeout)
         except rpc.AioRpcError as error:
             is_unreachable = error.code() in (rpc.StatusCode.UNAVAILABLE, rpc.StatusCode.DEADLINE_EXCEEDED)
             if is_unreachable and "leader changed" not in describe_error(error):
                 # grpc wraps the cause in a long text that repeats the address.
                 return describe_error(error).rpartition("last error: ")[2].rpartition(f"{endpoint}: ")[2]
         finally:
-            await channel.close()
+            await connection.close()
         return ""

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, aclosing, suppress
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from aetcd import rpc
 
@@ -18,15 +19,19 @@ from dkronpy.storage.store.contract import (
     MAX_COMMIT_PARTS,
     CommitTooLargeError,
     CompactedError,
+    Guard,
+    Operation,
     OutcomeUnknownError,
     Page,
     Put,
     Store,
+    StoreAccess,
     StoreConflictError,
     StoreEntry,
     StoreError,
     StoreEvent,
     StoreFullError,
+    StoreOptions,
     StoreUnavailableError,
     check_size,
 )
@@ -41,15 +46,10 @@ from dkronpy.storage.store.etcd.endpoints import (
 )
 from dkronpy.storage.store.shared import SharedStore
 
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
-
-    from dkronpy.storage.store.contract import Guard, Operation, StoreAccess, StoreOptions
-
 log = logging.getLogger(__name__)
 
 
-ResponseT = TypeVar("ResponseT", rpc.RangeResponse, rpc.TxnResponse)
+T = TypeVar("T", rpc.RangeResponse, rpc.TxnResponse)
 
 MAX_TRANSACTION_OPERATIONS = 128
 """The number of operations that etcd allows in a transaction, unless its --max-txn-ops is lower."""
@@ -77,9 +77,8 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         connection = await endpoints.connection()
         if (version := await connection.fetch_version()) and version < MIN_VERSION:
             actual, needed = (".".join(map(str, numbers)) for numbers in (version, MIN_VERSION))
-            raise StoreUnavailableError(
-                f"etcd at {connection.endpoint} is version {actual}: {needed} or later is needed"
-            )
+            message = f"etcd at {connection.endpoint} is version {actual}: {needed} or later is needed"
+            raise StoreUnavailableError(message)
         if await connection.accepts_operations(MAX_TRANSACTION_OPERATIONS):
             self.max_parts = MAX_TRANSACTION_OPERATIONS
         cleanup.push_async_callback(self._finish_watches)
@@ -147,9 +146,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
     async def _read_range(self, endpoints: EtcdEndpoints, request: rpc.RangeRequest) -> rpc.RangeResponse:
         return await self._read(endpoints, lambda connection: connection.read_range(request))
 
-    async def _read(
-        self, endpoints: EtcdEndpoints, call: Callable[[EtcdConnection], Awaitable[ResponseT]]
-    ) -> ResponseT:
+    async def _read(self, endpoints: EtcdEndpoints, call: Callable[[EtcdConnection], Awaitable[T]]) -> T:
         """Make a call that changes nothing. Raises StoreUnavailableError."""
         reason = ""
         for _ in range(2):
@@ -188,7 +185,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
                     case CallFailureKind.REJECTED:
                         break
                     case CallFailureKind.FULL:
-                        raise await self._explain_no_space(endpoints, operations, seen) from error
+                        raise await self._no_space_error(endpoints, operations, seen) from error
                     case CallFailureKind.RETRY:
                         endpoints.fail_over(connection, reason)
                     case CallFailureKind.UNKNOWN:
@@ -209,23 +206,20 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
                 connection.endpoint,
                 MAX_TRANSACTION_OPERATIONS,
             )
-        return CommitTooLargeError(
-            f"etcd at {connection.endpoint} takes at most {MAX_COMMIT_PARTS} guards and operations"
-        )
+        message = f"etcd at {connection.endpoint} takes at most {MAX_COMMIT_PARTS} guards and operations"
+        return CommitTooLargeError(message)
 
     def _handle_commit_response(
         self, guards: Sequence[Guard], operations: Sequence[Operation], response: rpc.TxnResponse
     ) -> int:
-        """Return a commit's revision, or raise StoreConflictError. Make the affected watches deliver the commit before
-        closing."""
+        """Return a commit's revision or raise StoreConflictError. Watches must deliver the commit before they close."""
         revision = response.header.revision
         self._newest_revision = max(self._newest_revision, revision)
         if not response.succeeded:
             values = [result.response_range.kvs for result in response.responses]
             revisions = [kvs[0].mod_revision if kvs else 0 for kvs in values]
-            raise StoreConflictError(
-                next(guard.key for guard, actual in zip(guards, revisions, strict=True) if guard.revision != actual)
-            )
+            failed = [guard for guard, actual in zip(guards, revisions, strict=True) if guard.revision != actual]
+            raise StoreConflictError(failed[0].key)
         for watch in self._watches:
             if any(
                 operation.key.startswith(watch.prefix)
@@ -235,9 +229,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
                 watch.require(revision)
         return revision
 
-    async def _explain_no_space(
-        self, endpoints: EtcdEndpoints, operations: Sequence[Operation], seen: int
-    ) -> StoreError:
+    async def _no_space_error(self, endpoints: EtcdEndpoints, operations: Sequence[Operation], seen: int) -> StoreError:
         """Return the error for a commit that etcd answered with "no space". etcd checks its quota before and after it
         writes, so it may have written the commit. In that case a key that was put has a revision above `seen`."""
         put = next((operation.key for operation in operations if isinstance(operation, Put)), None)
@@ -248,9 +240,8 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
                 return OutcomeUnknownError(f"etcd is full, and it is unknown whether it wrote a commit: {error}")
             if response.kvs and response.kvs[0].mod_revision > seen:
                 return OutcomeUnknownError("etcd is full; it may have written this commit before")
-        return StoreFullError(
-            "etcd's space is used up: compact and defragment it or raise --quota-backend-bytes, then disarm its alarm"
-        )
+        fix = "compact and defragment it or raise --quota-backend-bytes, then disarm its alarm"
+        return StoreFullError(f"etcd's space is used up: {fix}")
 
 
 def create(options: StoreOptions) -> Store:
@@ -286,9 +277,8 @@ class _WatchProgress:
 async def _stream_changes(
     endpoints: EtcdEndpoints, watch: _WatchProgress, seconds: float
 ) -> AsyncGenerator[list[StoreEvent], None]:
-    """Yield the changes after `watch.position` until the connection breaks. The first list is empty and confirms that
-    etcd has started the watch within `seconds`. Raises CompactedError, and StoreUnavailableError if the connection is
-    lost."""
+    """Yield the changes after `watch.position`. The first list is empty and confirms that etcd has started the watch
+    within `seconds`. Raises CompactedError, and StoreUnavailableError when the connection breaks."""
     connection = await endpoints.connection()
     call = connection.open_watch()
     try:
@@ -307,9 +297,8 @@ async def _stream_changes(
                 events = list(map(_to_event, response.events))
                 if events and expected_event is not None:
                     if expected_event not in events:
-                        raise CompactedError(
-                            f"etcd was restored from a backup: it has a different revision {watch.position}"
-                        )
+                        reason = f"it has a different revision {watch.position}"
+                        raise CompactedError(f"etcd was restored from a backup: {reason}")
                     expected_event = None
                 events = [event for event in events if event.revision > watch.position]
                 if events:
@@ -339,29 +328,22 @@ async def _start_watch(call: rpc.WatchCall, watch: _WatchProgress, seconds: floa
     first, end = _prefix_range(watch.prefix)
     # Start at the position itself: etcd then rejects the watch if it has compacted anything later. If it started one
     # revision later, etcd would silently skip a key whose deletion was that revision and is compacted.
-    request = rpc.WatchCreateRequest(
-        key=first, range_end=end, start_revision=max(watch.position, 1), progress_notify=True
-    )
+    start = max(watch.position, 1)
+    request = rpc.WatchCreateRequest(key=first, range_end=end, start_revision=start, progress_notify=True)
     async with asyncio.timeout(seconds):
         await call.write(rpc.WatchRequest(create_request=request))
         return await anext(aiter(call), None)
 
 
 async def _check_not_restored(connection: EtcdConnection, position: int) -> None:
-    """Raise CompactedError if the whole cluster is behind `position`: it was restored from a backup. A single member
-    may just lag."""
-    response = await connection.kv.Range(
-        rpc.RangeRequest(key=b"\0", keys_only=True),
-        timeout=REVISION_CHECK_TIMEOUT_SECONDS,
-        metadata=connection.metadata,
-    )
+    """Raise CompactedError if the whole cluster is behind `position`. A single member may just lag."""
+    response = await connection.probe(REVISION_CHECK_TIMEOUT_SECONDS)
     if response.header.revision < position:
         raise CompactedError(f"etcd was restored from a backup: revision {position} is gone")
 
 
 def _build_transaction(guards: Sequence[Guard], operations: Sequence[Operation]) -> rpc.TxnRequest:
-    """Build the transaction for a commit. If a guard doesn't hold, etcd responds with the revisions of all guarded
-    keys."""
+    """Build a commit's transaction. If a guard doesn't hold, etcd responds with the revisions of all guarded keys."""
     keys = [guard.key.encode() for guard in guards]
     # The parts are dicts, because building protobuf messages for them takes three times as long.
     return rpc.TxnRequest(

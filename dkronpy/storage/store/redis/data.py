@@ -17,12 +17,9 @@ not repeat even if Redis loses its last commits or all of them, so no guard hold
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import Final, TypeAlias
 
-from dkronpy.storage.store.contract import Put, StoreEntry, StoreEvent
-
-if TYPE_CHECKING:
-    from dkronpy.storage.store.contract import Guard, Operation
+from dkronpy.storage.store.contract import Guard, Operation, Put, StoreEntry, StoreEvent
 
 ENTRIES_KEY: Final = "{dkronpy}:entries"
 ORDER_KEY: Final = "{dkronpy}:order"
@@ -113,19 +110,9 @@ return {redis.call('HGET', state, 'revision') or '0', more and 1 or 0, table.con
 
 
 def commit_arguments(guards: Sequence[Guard], operations: Sequence[Operation]) -> Command:
-    """Return the keys and arguments of `COMMIT_SCRIPT`. Raises ValueError for a key that has no UTF-8 form (a lone
-    surrogate)."""
-    command: list[str | bytes | int] = [
-        5,
-        ENTRIES_KEY,
-        ORDER_KEY,
-        STATE_KEY,
-        CHANGES_KEY,
-        MARKS_KEY,
-        MARK_BYTES,
-        MARKS_KEPT,
-        len(guards),
-    ]
+    """Return the keys and arguments of `COMMIT_SCRIPT`. Raises ValueError for a key that has no UTF-8 form."""
+    keys = (ENTRIES_KEY, ORDER_KEY, STATE_KEY, CHANGES_KEY, MARKS_KEY)
+    command: list[str | bytes | int] = [len(keys), *keys, MARK_BYTES, MARKS_KEPT, len(guards)]
     for guard in guards:
         command += (guard.key.encode(), guard.revision)
     for operation in operations:
@@ -141,23 +128,15 @@ def page_arguments(prefix: str, after: str, limit: int) -> Command:
     return [3, ENTRIES_KEY, ORDER_KEY, STATE_KEY, first, b"(" + start + b"\xff", limit]
 
 
-class LoggedCommit(NamedTuple):
-    """A commit from the stream, with the revision of the previous commit in `before`."""
-
-    before: int
-    events: tuple[StoreEvent, ...]
-
-
-def decode_stream_entry(entry: tuple[bytes, tuple[bytes, bytes]]) -> LoggedCommit:
-    """Decode an entry of the stream."""
+def decode_stream_entry(entry: tuple[bytes, tuple[bytes, bytes]]) -> tuple[int, tuple[StoreEvent, ...]]:
+    """Return the revision of the previous commit, and the events of the entry's own commit."""
     name, (before, packed) = entry
     revision = int(name.partition(b"-")[0])
     events = tuple(StoreEvent(key, value[1:] if value else None, revision) for key, value in _unpack_pairs(packed))
-    return LoggedCommit(int(before), events)
+    return int(before), events
 
 
 def decode_page(packed: bytes) -> tuple[StoreEntry, ...]:
-    """Decode the entries of a page."""
     return tuple(decode_entry(key, stored) for key, stored in _unpack_pairs(packed))
 
 

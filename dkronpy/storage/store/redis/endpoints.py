@@ -6,9 +6,11 @@ import asyncio
 import hashlib
 import logging
 import re
+import ssl
 from collections import deque
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from redis.asyncio.connection import Connection, SSLConnection
 from redis.exceptions import AuthenticationError, BusyLoadingError, RedisError, ResponseError
@@ -21,16 +23,9 @@ from dkronpy.storage.store.connections import (
     find_failing_endpoints,
     parse_endpoint,
 )
-from dkronpy.storage.store.contract import OutcomeUnknownError, StoreError, StoreUnavailableError
-from dkronpy.storage.store.redis.data import COMMIT_SCRIPT, PAGE_SCRIPT, STATE_KEY
+from dkronpy.storage.store.contract import OutcomeUnknownError, StoreAccess, StoreError, StoreUnavailableError
+from dkronpy.storage.store.redis.data import COMMIT_SCRIPT, PAGE_SCRIPT, STATE_KEY, Command
 from dkronpy.util.net.hosts import join_host_port, split_host_port
-
-if TYPE_CHECKING:
-    import ssl
-    from collections.abc import Mapping, Sequence
-
-    from dkronpy.storage.store.contract import StoreAccess
-    from dkronpy.storage.store.redis.data import Command
 
 log = logging.getLogger(__name__)
 
@@ -72,8 +67,7 @@ class RedisEndpoint:
 
 
 class RedisPipeline:
-    """A pipelined connection to one endpoint: it sends calls without waiting, and the replies arrive in the same
-    order."""
+    """A connection to one endpoint that sends calls without waiting. The replies arrive in the same order."""
 
     def __init__(self, endpoint: RedisEndpoint, connection: Connection) -> None:
         """Take over `connection`, which must be connected to `endpoint` and not be used elsewhere."""
@@ -111,7 +105,7 @@ class RedisPipeline:
             # The future is cancelled first, or `abort` would give it an exception that nobody retrieves.
             future.cancel()
             self.abort(reason)
-            raise OutcomeUnknownError(_connection_lost_message(self.endpoint, reason)) from error
+            raise self._lost_error(reason) from error
         finally:
             future.cancel()
 
@@ -135,8 +129,11 @@ class RedisPipeline:
         self.close_reason = self.close_reason or reason
         for future in self._waiting:
             if not future.done():
-                future.set_exception(OutcomeUnknownError(_connection_lost_message(self.endpoint, reason)))
+                future.set_exception(self._lost_error(reason))
         self._waiting.clear()
+
+    def _lost_error(self, reason: str) -> OutcomeUnknownError:
+        return OutcomeUnknownError(f"the connection to redis at {self.endpoint} was lost: {reason}")
 
     async def _read_replies(self) -> None:
         try:
@@ -167,10 +164,6 @@ def describe_error(error: Exception) -> str:
     return f"{code} {error}" if code else str(error)
 
 
-def _connection_lost_message(endpoint: RedisEndpoint, reason: str) -> str:
-    return f"the connection to redis at {endpoint} was lost: {reason}"
-
-
 # ---- Connections to the Redis server that is the master, directly or through Sentinels.
 
 DEFAULT_PORT: Final = 6379
@@ -198,11 +191,9 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
         super().__init__("redis", endpoints)
         self._access = access
         self._login = _login_arguments(access.user, access.password)
-        self._sentinel_login = (
-            _login_arguments(access.sentinel_user, access.sentinel_password)
-            if access.sentinel_password
-            else self._login
-        )
+        self._sentinel_login = self._login
+        if access.sentinel_password:
+            self._sentinel_login = _login_arguments(access.sentinel_user, access.sentinel_password)
         self._uses_tls = tls
         self._tls: ssl.SSLContext | None = None
         """The TLS context for new connections."""
@@ -255,8 +246,7 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
             raise StoreUnavailableError(reason) from error
 
     async def _connect_and_check(self, endpoint: RedisEndpoint) -> RedisPipeline:
-        """Connect, check the server and load the scripts. Raises RedisError, OSError, StoreUnavailableError,
-        CommandRejectedError."""
+        """Connect, check the server and load the scripts. Raises one of `_CONNECT_ERRORS`."""
         if endpoint.master:
             endpoint = await self._resolve_master(endpoint)
         pipeline = await self._open(endpoint, self._login)
@@ -267,15 +257,12 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
             for script in (COMMIT_SCRIPT, PAGE_SCRIPT):
                 await pipeline.call("SCRIPT LOAD", script, seconds=self._timeout)
             await pipeline.call("HGET", STATE_KEY, "revision", seconds=self._timeout)
-        except BaseException as error:
+        except BaseException:
             await pipeline.close()
-            if isinstance(error, OutcomeUnknownError):
-                raise StoreUnavailableError(str(error)) from error
             raise
         return pipeline
 
     async def _resolve_master(self, sentinel: RedisEndpoint) -> RedisEndpoint:
-        """Return the master that a Sentinel names."""
         master = await self._query_sentinel(sentinel, "GET-MASTER-ADDR-BY-NAME")
         if master is None:
             raise StoreUnavailableError(f"Sentinel knows no master named {sentinel.master}")
@@ -309,18 +296,15 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
         """Implement `Store.failing_members` for the endpoints in the settings and the machines that Sentinels know."""
         await self._reload_tls()
         faults = await find_failing_endpoints(self._endpoints, self._diagnose)
-        sentinel = next(
-            (candidate for candidate in self._endpoints if candidate.master and str(candidate) not in faults), None
-        )
+        sentinel = next((each for each in self._endpoints if each.master and str(each) not in faults), None)
         if sentinel is None:
             return faults
         for subcommand in ("REPLICAS", "SENTINELS"):
             try:
                 faults = _parse_failing_members(await self._query_sentinel(sentinel, subcommand)) | faults
             except _CONNECT_ERRORS as error:
-                log.debug(
-                    "the Sentinel at %s does not name its %s: %s", sentinel, subcommand.lower(), describe_error(error)
-                )
+                reason = describe_error(error)
+                log.debug("the Sentinel at %s does not name its %s: %s", sentinel, subcommand.lower(), reason)
         return faults
 
     async def _diagnose(self, endpoint: RedisEndpoint) -> str:
@@ -369,7 +353,6 @@ def script_call(script: str, arguments: Command) -> Command:
 
 
 async def fetch_info(pipeline: RedisPipeline, seconds: float) -> dict[str, str]:
-    """Return the server's answer to INFO, by name."""
     return parse_info((await pipeline.call("INFO", seconds=seconds)).decode(errors="replace"))
 
 
@@ -394,20 +377,15 @@ def find_server_problem(info: dict[str, str]) -> str | None:
 
 
 def parse_redis_endpoint(text: str) -> RedisEndpoint:
-    """Parse `host:port`, `redis://host:port`, `rediss://host:port` for TLS, or `sentinel://host:port/master`. Raises
-    ValueError."""
+    """Parse `host:port`, `redis://host:port`, `rediss://…` for TLS, or `sentinel://…/master`. Raises ValueError."""
     scheme, separator, rest = text.rpartition("://")
     address, _, master = rest.partition("/")
     sentinel = scheme == "sentinel"
+    invalid = f"{text!r} is not an address of redis"
     if (separator and scheme not in ("redis", "rediss", "sentinel")) or not address or (master and not sentinel):
-        raise ValueError(
-            f"{text!r} is not an address of redis: write host:port, rediss://host:port for TLS, or "
-            "sentinel://host:port/master"
-        )
+        raise ValueError(f"{invalid}: write host:port, rediss://host:port for TLS, or sentinel://host:port/master")
     if sentinel and not master:
-        raise ValueError(
-            f"{text!r} is not an address of redis: add the master's name, as in {text.rstrip('/')}/mymaster"
-        )
+        raise ValueError(f"{invalid}: add the master's name, as in {text.rstrip('/')}/mymaster")
     endpoint, _ = parse_endpoint(address, "redis", SENTINEL_PORT if sentinel else DEFAULT_PORT)
     return RedisEndpoint(*split_host_port(endpoint), scheme == "rediss", master)
 

@@ -7,20 +7,25 @@ watches. Redis answers once its append-only file is as safe as it is configured 
 from __future__ import annotations
 
 import logging
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import AsyncExitStack
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from redis import RedisError as RedisError  # fails here if the package is missing
 
 from dkronpy.storage.store.connections import CallFailureKind, CommitTasks
 from dkronpy.storage.store.contract import (
     CompactedError,
+    Guard,
+    Operation,
     OutcomeUnknownError,
     Page,
     Store,
+    StoreAccess,
     StoreConflictError,
     StoreEntry,
     StoreFullError,
+    StoreOptions,
     StoreUnavailableError,
     check_size,
 )
@@ -30,6 +35,7 @@ from dkronpy.storage.store.redis.data import (
     ENTRIES_KEY,
     PAGE_SCRIPT,
     STATE_KEY,
+    Command,
     commit_arguments,
     decode_entry,
     decode_page,
@@ -39,20 +45,13 @@ from dkronpy.storage.store.redis.data import (
 from dkronpy.storage.store.redis.endpoints import (
     CommandRejectedError,
     RedisEndpoints,
+    RedisPipeline,
     fetch_info,
     parse_redis_endpoint,
     script_call,
 )
 from dkronpy.storage.store.shared import ChangeLogStore
-from dkronpy.storage.store.watches import Watches
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Sequence
-
-    from dkronpy.storage.store.contract import Guard, Operation, StoreAccess, StoreOptions
-    from dkronpy.storage.store.redis.data import Command
-    from dkronpy.storage.store.redis.endpoints import RedisPipeline
-    from dkronpy.storage.store.watches import Commit
+from dkronpy.storage.store.watches import Commit, Watches
 
 log = logging.getLogger(__name__)
 
@@ -114,15 +113,12 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
                 raise
             except CommandRejectedError as error:
                 reason = str(error)
-                match error.failure:
-                    case CallFailureKind.REJECTED:
-                        break
-                    case CallFailureKind.FULL:
-                        raise StoreFullError(
-                            f"redis has no room: raise maxmemory, or free space on its disk ({reason})"
-                        ) from error
-                    case _:
-                        endpoints.fail_over(pipeline, reason)
+                if error.failure is CallFailureKind.REJECTED:
+                    break
+                if error.failure is CallFailureKind.FULL:
+                    fix = "raise maxmemory, or free space on its disk"
+                    raise StoreFullError(f"redis has no room: {fix} ({reason})") from error
+                endpoints.fail_over(pipeline, reason)
             else:
                 if revision < 0:
                     # The script returns -n if guard n, counted from 1, does not hold.
@@ -174,19 +170,9 @@ class _RedisReader:
             if int(await pipeline.call(*_GET_REVISION_COMMAND, seconds=self._timeout) or 0) < revision:
                 raise _gap_error(revision)
             block_ms = max(1, int(self._timeout * 1000))
+            command = ("XREAD", "COUNT", _STREAM_ENTRIES_PER_READ, "BLOCK", block_ms, "STREAMS", CHANGES_KEY)
             while True:
-                after = f"{revision}-0"
-                command: Command = [
-                    "XREAD",
-                    "COUNT",
-                    _STREAM_ENTRIES_PER_READ,
-                    "BLOCK",
-                    block_ms,
-                    "STREAMS",
-                    CHANGES_KEY,
-                    after,
-                ]
-                entries = await pipeline.call(*command, seconds=2 * self._timeout)
+                entries = await pipeline.call(*command, f"{revision}-0", seconds=2 * self._timeout)
                 commits = _decode_consecutive(entries[0][1], revision) if entries else []
                 if commits:
                     revision = commits[-1][0].revision
@@ -198,8 +184,7 @@ class _RedisReader:
 
 
 def _decode_consecutive(entries: Sequence[Any], revision: int) -> list[Commit]:
-    """Return the commits in these stream entries. Raises CompactedError unless the first one directly follows
-    `revision`."""
+    """Return the commits in these stream entries. Raises CompactedError unless they follow `revision` without a gap."""
     commits: list[Commit] = []
     for stream_entry in entries:
         before, events = decode_stream_entry(stream_entry)
@@ -218,11 +203,8 @@ async def _warn_if_not_durable(pipeline: RedisPipeline, timeout: float) -> None:
     """Log a warning if Redis may lose commits that it has answered. Raises StoreUnavailableError."""
     try:
         if (await fetch_info(pipeline, timeout)).get("aof_enabled") == "0":
-            log.warning(
-                "redis at %s has no append-only file and loses commits when it restarts: start it with "
-                "--appendonly yes --appendfsync always",
-                pipeline.endpoint,
-            )
+            risk = "has no append-only file and loses commits when it restarts"
+            log.warning("redis at %s %s: start it with --appendonly yes --appendfsync always", pipeline.endpoint, risk)
             return
         _, policy = await pipeline.call("CONFIG GET", "appendfsync", seconds=timeout)
     except CommandRejectedError as error:
@@ -231,7 +213,5 @@ async def _warn_if_not_durable(pipeline: RedisPipeline, timeout: float) -> None:
         raise StoreUnavailableError(str(error)) from error
     else:
         if policy != b"always":
-            log.warning(
-                "redis at %s may lose the last second if its machine fails: start it with --appendfsync always",
-                pipeline.endpoint,
-            )
+            risk = "may lose the last second if its machine fails"
+            log.warning("redis at %s %s: start it with --appendfsync always", pipeline.endpoint, risk)

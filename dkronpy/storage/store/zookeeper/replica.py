@@ -7,13 +7,17 @@ import asyncio
 import itertools
 import logging
 from bisect import bisect_right
+from collections.abc import AsyncGenerator, Callable, Generator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kazoo import exceptions
 from kazoo.protocol import serialization as zk
+from kazoo.security import ACL
 
 from dkronpy.storage.store.contract import CompactedError, Page, StoreEntry, StoreUnavailableError
+from dkronpy.storage.store.watches import Commit
+from dkronpy.storage.store.zookeeper.session import ZooKeeperSession
 from dkronpy.storage.store.zookeeper.tree import (
     LOG_PATH,
     MAX_LOG_NODES,
@@ -29,14 +33,6 @@ from dkronpy.storage.store.zookeeper.tree import (
     key_path,
     log_path,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Generator, Sequence
-
-    from kazoo.security import ACL
-
-    from dkronpy.storage.store.watches import Commit
-    from dkronpy.storage.store.zookeeper.session import ZooKeeperSession
 
 log = logging.getLogger(__name__)
 
@@ -161,7 +157,6 @@ class ZooKeeperReplica:
                         entries[key] = StoreEntry(key, event.value, event.revision)
 
     async def read_after(self, revision: int) -> Sequence[Commit]:
-        """Implement `ChangeLog.read_after`."""
         await self.update()
         if (await self.get_index()).position <= revision:
             return ()
@@ -172,7 +167,6 @@ class ZooKeeperReplica:
         return [commit for commit in events if commit and commit[0].revision > revision]
 
     async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit]]:
-        """Implement `ChangeLog.follow`."""
         with self._collect_commits() as arrived:
             while True:
                 self._log_changed.clear()
@@ -244,8 +238,7 @@ class ZooKeeperReplica:
             self._prefetch.add_done_callback(lambda done: done.cancelled() or done.exception())
 
     async def apply_through(self, first: int) -> None:
-        """Apply the batch that begins with the revision `first`. It must exist, and all earlier batches must be
-        applied."""
+        """Apply the batch that begins with the revision `first`. It must exist, and all earlier ones be applied."""
         if self._prefetch is not None and not self._prefetch.done():
             await asyncio.wait([self._prefetch])
         if (await self.get_index()).next_revision <= first:
@@ -266,16 +259,14 @@ class ZooKeeperReplica:
         index.fill(key_from_node_name(name) for names in folders for name in names)
 
     async def _read_batches(self, revision: int, limit: int = MAX_LOG_NODES) -> list[tuple[int, bytes]]:
-        """Return the first revision and the data of the oldest consecutive batches that have commits after
-        `revision`."""
+        """Return the first revision and the data of the oldest consecutive batches with commits after `revision`."""
         [names] = await self._session.list_children(LOG_PATH)
         first_revisions = sorted(map(int, names))
         start = max(bisect_right(first_revisions, revision + 1) - 1, 0)
         first_revisions = first_revisions[start : start + limit]
         batches: list[tuple[int, bytes]] = []
-        for first, data in zip(
-            first_revisions, await self._session.read(list(map(log_path, first_revisions))), strict=True
-        ):
+        nodes = await self._session.read(list(map(log_path, first_revisions)))
+        for first, data in zip(first_revisions, nodes, strict=True):
             if data is None:  # it was trimmed, and all batches before it
                 batches.clear()
             else:

@@ -13,21 +13,18 @@ import socket
 import ssl
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kazoo import exceptions
 from kazoo.client import KazooClient
 from kazoo.handlers.threading import SequentialThreadingHandler
 from kazoo.protocol import serialization as zk
-from kazoo.protocol.states import KazooState
+from kazoo.protocol.states import KazooState, WatchedEvent
 from kazoo.retry import KazooRetry
 
 from dkronpy.storage.store.contract import StoreFullError, StoreUnavailableError
 from dkronpy.storage.store.zookeeper.tree import ROOT_PATH
 from dkronpy.util.net.hosts import join_host_port, split_host_port
-
-if TYPE_CHECKING:
-    from kazoo.protocol.states import WatchedEvent
 
 log = logging.getLogger(__name__)
 _kazoo_log = log.getChild("kazoo")
@@ -52,15 +49,12 @@ class RequestLostError(StoreUnavailableError):
 
 
 class ZooKeeperSession:
-    """A session with the ensemble at `addresses`, each `host:port`.
-
-    A request waits up to `seconds` for a connection and just as long for an answer.
-    """
+    """A session with the ensemble at `addresses`, each `host:port`. A request waits up to `seconds` for a connection,
+    and just as long for a response. `login` has the form `user:password`."""
 
     def __init__(
         self, addresses: Sequence[str], *, tls: ssl.SSLContext | None, login: str | None, seconds: float
     ) -> None:
-        """Prepare the session without connecting. `login` has the form `user:password`."""
         self._addresses = addresses
         self._tls = tls
         self._timeout = seconds
@@ -88,9 +82,8 @@ class ZooKeeperSession:
         """End the session. Requests under way fail with RequestLostError."""
         stopping = asyncio.create_task(asyncio.to_thread(self._client.stop))
         await asyncio.wait([stopping], timeout=self._timeout / 2)
-        self._sockets.cut(
-            self._sockets.connection_number
-        )  # in case the machine does not even answer the end of the session
+        # The machine may not even respond to the end of the session.
+        self._sockets.cut(self._sockets.connection_number)
         await stopping
         self._client.close()
 
@@ -128,10 +121,9 @@ class ZooKeeperSession:
                 )
             if isinstance(result, exceptions.NoAuthError):
                 raise _translate_error(result)
-            # The two excluded errors mark the operations before and after the operation that really failed.
-            if isinstance(result, exceptions.ZookeeperError) and not isinstance(
-                result, (exceptions.RolledBackError, exceptions.RuntimeInconsistency)
-            ):
+            # These two errors mark the operations before and after the operation that really failed.
+            is_side_effect = isinstance(result, exceptions.RolledBackError | exceptions.RuntimeInconsistency)
+            if isinstance(result, exceptions.ZookeeperError) and not is_side_effect:
                 return number, result
         return None
 
@@ -180,15 +172,13 @@ class ZooKeeperSession:
 
     def _send(self, request: zk.Request) -> asyncio.Future[Any]:
         response = _PendingResponse(self._loop)
-        overdue = self._loop.call_later(
-            self._timeout, self._time_out_request, response, self._sockets.connection_number
-        )
+        overdue = self._loop.call_later(self._timeout, self._on_timeout, response, self._sockets.connection_number)
         response.future.add_done_callback(lambda _: overdue.cancel())
         # kazoo's own methods, such as get_async, do the same but pass answers through one more thread.
         self._client._call(request, response)
         return response.future
 
-    def _time_out_request(self, response: _PendingResponse, number: int) -> None:
+    def _on_timeout(self, response: _PendingResponse, number: int) -> None:
         response.future.set_exception(RequestLostError(f"ZooKeeper did not answer within {self._timeout:g} s"))
         self._sockets.cut(number)
 
@@ -250,7 +240,6 @@ class _SocketHandler(SequentialThreadingHandler):
         self._timeout = seconds
         self._socket: socket.socket | None = None
         self.connection_number = 0
-        """The number of the current connection."""
         self.endpoint = ""
         """The `host:port` of the current connection."""
         self.reasons: dict[str, str] = {}

@@ -10,13 +10,24 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections.abc import Sequence
 from contextlib import AsyncExitStack
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE
 
 from dkronpy.storage.store.connections import create_tls_context, find_failing_endpoints, parse_endpoints
-from dkronpy.storage.store.contract import CommitTooLargeError, Store, check_size
+from dkronpy.storage.store.contract import (
+    CommitTooLargeError,
+    Guard,
+    Operation,
+    Page,
+    Store,
+    StoreAccess,
+    StoreEntry,
+    StoreOptions,
+    check_size,
+)
 from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Watches
 from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
@@ -24,11 +35,6 @@ from dkronpy.storage.store.zookeeper.session import DEFAULT_PORT, RequestLostErr
 from dkronpy.storage.store.zookeeper.tree import MAX_REQUEST_BYTES, estimate_request_bytes
 from dkronpy.storage.store.zookeeper.writer import ZooKeeperWriter
 from dkronpy.util.tls.outgoing import reloading_context
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from dkronpy.storage.store.contract import Guard, Operation, Page, StoreAccess, StoreEntry, StoreOptions
 
 log = logging.getLogger(__name__)
 
@@ -39,8 +45,7 @@ class ZooKeeperStore(ChangeLogStore[ZooKeeperWriter]):
     """The endpoints are members of the ensemble: `host:port`, or `https://host:port` for TLS. If the settings name a
     user, only that user can access the nodes that the store creates (scheme `digest`).
 
-    A commit takes at most about `access.timeout` seconds unless it waits for other commits. A read may take a few times
-    that."""
+    A commit takes at most about `access.timeout` seconds unless it waits for others, a read a few times as long."""
 
     def __init__(self, access: StoreAccess) -> None:
         super().__init__(access)
@@ -84,15 +89,13 @@ class ZooKeeperStore(ChangeLogStore[ZooKeeperWriter]):
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         check_size(guards, operations)
         if (size := estimate_request_bytes(operations)) > MAX_REQUEST_BYTES:
-            raise CommitTooLargeError(
-                f"ZooKeeper accepts at most {MAX_REQUEST_BYTES} bytes at once; this commit has {size} with its paths"
-            )
+            limit = f"ZooKeeper accepts at most {MAX_REQUEST_BYTES} bytes at once"
+            raise CommitTooLargeError(f"{limit}; this commit has {size} with its paths")
         return await self._require_open().commit(guards, operations)
 
     async def failing_members(self) -> dict[str, str]:
         """Probe only the endpoints in the settings, because ZooKeeper's member list often lacks the client ports."""
-        session = self._require_open().session
-        return await find_failing_endpoints(self._addresses, session.diagnose)
+        return await find_failing_endpoints(self._addresses, self._require_open().session.diagnose)
 
 
 def create(options: StoreOptions) -> Store:

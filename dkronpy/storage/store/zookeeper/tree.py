@@ -25,23 +25,18 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
 from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import quote, unquote
 from zlib import crc32
 
 import msgspec
 from kazoo.protocol import serialization as zk
+from kazoo.security import ACL
 
-from dkronpy.storage.store.contract import Put, StoreEvent
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from kazoo.security import ACL
-
-    from dkronpy.storage.store.contract import Guard, Operation
+from dkronpy.storage.store.contract import Guard, Operation, Put, StoreEvent
 
 ROOT_PATH: Final = "/dkronpy"
 KEYS_PATH: Final = f"{ROOT_PATH}/keys"
@@ -101,7 +96,6 @@ def key_path(key: str) -> str:
 
 
 def key_from_node_name(name: str) -> str:
-    """Return the key of the node with this name."""
     return unquote(name[1:])
 
 
@@ -116,15 +110,11 @@ def decode_node(data: bytes) -> tuple[int, bytes]:
     return int(revision), value
 
 
-def estimate_request_bytes(operations: Iterable[Operation]) -> int:
+def estimate_request_bytes(operations: Sequence[Operation]) -> int:
     """Return an upper bound of the bytes that these operations add to a transaction."""
-    return sum(
-        _CHANGE_OVERHEAD_BYTES
-        + len(op.key.encode())
-        + len(key_path(op.key))
-        + (2 * len(op.value) if isinstance(op, Put) else 0)
-        for op in operations
-    )
+    keys = sum(len(op.key.encode()) + len(key_path(op.key)) for op in operations)
+    values = sum(len(op.value) for op in operations if isinstance(op, Put))
+    return len(operations) * _CHANGE_OVERHEAD_BYTES + keys + 2 * values  # each value is in its node and in the log
 
 
 def build_empty_store(acl: Sequence[ACL], *, root: bool) -> list[zk.Create]:
@@ -165,7 +155,8 @@ class KeyIndex:
         for revision, changes in enumerate(batch.commits, first):
             for key, value in changes:
                 self._set(key, value, revision)
-        self.tail, self.position = first, first + len(batch.commits) - 1
+        self.tail = first
+        self.position = first + len(batch.commits) - 1
         self._log.append((first, len(data)))
         self._bytes += len(data)
         while self._log[0][0] < batch.oldest:
@@ -198,18 +189,13 @@ class KeyIndex:
     def batches_to_trim(self) -> list[int]:
         """Return the batches that the next transaction should delete, oldest first."""
         to_trim: list[int] = []
-        count = len(self._log)
         size = self._bytes
         for first, length in self._log:
-            if (
-                (count < MAX_LOG_NODES and size < MAX_LOG_BYTES)
-                or len(to_trim) == _MAX_TRIMMED_BATCHES
-                or first == self.tail
-            ):
+            is_small_enough = len(self._log) - len(to_trim) < MAX_LOG_NODES and size < MAX_LOG_BYTES
+            if is_small_enough or len(to_trim) == _MAX_TRIMMED_BATCHES or first == self.tail:
                 break
             to_trim.append(first)
-            count = count - 1
-            size = size - length
+            size -= length
         return to_trim
 
     def oldest_after_trim(self, trimmed: int) -> int:
@@ -228,12 +214,12 @@ class KeyIndex:
 class DraftResult(Enum):
     """The result of adding a commit to a draft."""
 
-    ADDED = "taken"
-    GUARD_FAILED = "broken"
+    ADDED = "added"
+    GUARD_FAILED = "guard failed"
     """A guard does not hold, as far as the index shows."""
     UNCHANGED = "unchanged"
     """The commit's guards hold, but it changes nothing, as far as the index shows."""
-    DEFERRED = "later"
+    DEFERRED = "deferred"
     """The commit must wait for the next transaction: it depends on commits in this draft, or the draft is full."""
 
 
@@ -261,11 +247,8 @@ class TransactionDraft:
             return DraftResult.DEFERRED
         if self._index.find_failed_guard(guards) is not None:
             return DraftResult.GUARD_FAILED
-        changes: list[Change] = [
-            (op.key, op.value if isinstance(op, Put) else None)
-            for op in operations
-            if isinstance(op, Put) or self._exists(op.key)
-        ]
+        effective = [op for op in operations if isinstance(op, Put) or self._exists(op.key)]
+        changes: list[Change] = [(op.key, op.value if isinstance(op, Put) else None) for op in effective]
         if not changes:
             return DraftResult.DEFERRED if any(op.key in self._changes for op in operations) else DraftResult.UNCHANGED
         added = estimate_request_bytes(operations)
@@ -281,32 +264,20 @@ class TransactionDraft:
         oldest = self._index.oldest_after_trim(len(self._index.batches_to_trim()))
         return _encode(LogBatch(self.nonce, oldest, self._commits))
 
-    def build_requests(
-        self, batch: bytes, acl: Sequence[ACL]
-    ) -> list[zk.CheckVersion | zk.Create | zk.SetData | zk.Delete]:
-        """Return the transaction's operations."""
-        return [
-            zk.CheckVersion(log_path(self._index.tail), _ANY_VERSION),
-            zk.Create(log_path(self.first), batch, acl, 0),
-            *_build_key_writes(self._index, self._changes, acl),
-            *(zk.Delete(log_path(first), _ANY_VERSION) for first in self._index.batches_to_trim()),
-        ]
+    def build_requests(self, batch: bytes, acl: Sequence[ACL]) -> Iterator[object]:
+        """Yield the transaction's operations."""
+        yield zk.CheckVersion(log_path(self._index.tail), _ANY_VERSION)
+        yield zk.Create(log_path(self.first), batch, acl, 0)
+        for key, (revision, value) in self._changes.items():
+            path = key_path(key)
+            if value is not None:
+                data = b"%d\n%b" % (revision, value)
+                yield zk.SetData(path, data, _ANY_VERSION) if key in self._index else zk.Create(path, data, acl, 0)
+            elif key in self._index:
+                yield zk.Delete(path, _ANY_VERSION)
+        for first in self._index.batches_to_trim():
+            yield zk.Delete(log_path(first), _ANY_VERSION)
 
     def _exists(self, key: str) -> bool:
         value = self._changes.get(key)
         return key in self._index if value is None else value[1] is not None
-
-
-def _build_key_writes(
-    index: KeyIndex, changes: Mapping[str, tuple[int, bytes | None]], acl: Sequence[ACL]
-) -> Iterable[zk.Create | zk.SetData | zk.Delete]:
-    for key, (revision, value) in changes.items():
-        if value is not None:
-            data = b"%d\n%b" % (revision, value)
-            yield (
-                zk.SetData(key_path(key), data, _ANY_VERSION)
-                if key in index
-                else zk.Create(key_path(key), data, acl, 0)
-            )
-        elif key in index:
-            yield zk.Delete(key_path(key), _ANY_VERSION)

@@ -6,12 +6,15 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+from collections.abc import Sequence
 from contextlib import suppress
 from copy import copy
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from kazoo.exceptions import ZookeeperError
 from kazoo.protocol import serialization as zk
+from kazoo.security import ACL
 
 from dkronpy.storage.store.connections import (
     ASSUME_LEADER_SECONDS,
@@ -20,6 +23,8 @@ from dkronpy.storage.store.connections import (
     WriteTurns,
 )
 from dkronpy.storage.store.contract import (
+    Guard,
+    Operation,
     OutcomeUnknownError,
     StoreConflictError,
     StoreError,
@@ -27,18 +32,8 @@ from dkronpy.storage.store.contract import (
     is_lease_renewal,
 )
 from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
-from dkronpy.storage.store.zookeeper.session import RequestLostError
-from dkronpy.storage.store.zookeeper.tree import TURN_PATH, DraftResult, TransactionDraft
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from kazoo.exceptions import ZookeeperError
-    from kazoo.security import ACL
-
-    from dkronpy.storage.store.contract import Guard, Operation
-    from dkronpy.storage.store.zookeeper.session import ZooKeeperSession
-    from dkronpy.storage.store.zookeeper.tree import KeyIndex, LogBatch
+from dkronpy.storage.store.zookeeper.session import RequestLostError, ZooKeeperSession
+from dkronpy.storage.store.zookeeper.tree import TURN_PATH, DraftResult, KeyIndex, LogBatch, TransactionDraft
 
 log = logging.getLogger(__name__)
 
@@ -87,8 +82,7 @@ class WriteFairness:
             self._watch_task = asyncio.create_task(self._watch())
 
     async def record_loss(self) -> None:
-        """Record that another server's transaction came first, and ask for a turn if it is time. Raises
-        StoreUnavailableError."""
+        """Record that another server wrote first, and ask for a turn if it is time. Raises StoreUnavailableError."""
         self._losses += 1
         if self._losses % _LOSSES_BEFORE_REQUEST == 0:
             # If this server watches the node, it must not mistake its own change for another server's request.
@@ -102,8 +96,7 @@ class WriteFairness:
             self._watching = False  # the next transaction tries again
 
     def _on_turn_requested(self) -> None:
-        """Handle the one-time watch of the turn node. It fires when any server changes the node or the connection is
-        lost."""
+        """Handle the turn node's one-time watch, which fires if any server changes it or the connection is lost."""
         self._watching = False
         self._peer_wants_turn = not self._expects_own_request and self._losses < _LOSSES_BEFORE_REQUEST
         self._expects_own_request = False
@@ -143,8 +136,7 @@ class _SentTransaction:
 
 
 class ZooKeeperWriter:
-    """Accepts commits and gives each its outcome within `seconds`. That time is extended while ZooKeeper keeps
-    responding."""
+    """Accepts commits and gives each its outcome within `seconds`, or later while ZooKeeper keeps responding."""
 
     def __init__(self, session: ZooKeeperSession, acl: Sequence[ACL], seconds: float) -> None:
         self.session = session
@@ -158,8 +150,7 @@ class ZooKeeperWriter:
         self._turns = WriteTurns()
         self._loop = asyncio.get_running_loop()
         self._paused_until = 0.0
-        """The time on the event loop's clock at which this server's newest pause has ended, or will end at the
-        latest."""
+        """The event loop's time at which this server's newest pause has ended, or will end at the latest."""
         self._leader_wrote_at = float("-inf")
         self._leader_wrote = asyncio.Event()
         """The event is set when a batch of the leader is applied, and when this server becomes the leader."""
@@ -228,8 +219,7 @@ class ZooKeeperWriter:
             self._writing = None
 
     async def _write_batch(self) -> None:
-        """Send one transaction, or make the reads that it needs first. Raises StoreUnavailableError if it should be
-        retried."""
+        """Send one transaction, or make the reads that it needs first. Raises StoreUnavailableError for a retry."""
         if self._attempts:
             await self.replica.catch_up()
             self._fail_trimmed_attempts(await self.replica.get_index())
@@ -272,7 +262,7 @@ class ZooKeeperWriter:
         accepted = tuple(self._waiting)
         sent = self._loop.time()
         try:
-            failed = await self._transact(draft.build_requests(batch, self._acl))
+            failed = await self._transact(list(draft.build_requests(batch, self._acl)))
         except RequestLostError:
             # The outcome is unknown, so the attempt stays registered until the log shows whether it was written.
             raise
@@ -286,19 +276,14 @@ class ZooKeeperWriter:
             for commit in accepted:  # the success proves that the index was up to date
                 commit.index_is_current = True
         elif failed[0] >= TransactionDraft.CHAIN_OPERATION_COUNT:
-            self._fail_attempt(
-                draft.nonce,
-                self.replica.invalidate_index(f"operation {failed[0]} of a commit: {type(failed[1]).__name__}"),
-            )
+            reason = f"operation {failed[0]} of a commit: {type(failed[1]).__name__}"
+            self._fail_attempt(draft.nonce, self.replica.invalidate_index(reason))
         else:
             if seconds < SLOW_TRANSACTION_SECONDS:
                 await self._fairness.record_loss()
             await self.replica.apply_through(draft.first)
-        if (
-            seconds >= SLOW_TRANSACTION_SECONDS
-            and not self._turns.is_leader
-            and sent - self._leader_wrote_at < ASSUME_LEADER_SECONDS
-        ):
+        peer_leads = not self._turns.is_leader and sent - self._leader_wrote_at < ASSUME_LEADER_SECONDS
+        if seconds >= SLOW_TRANSACTION_SECONDS and peer_leads:
             await self._yield_to_leader(seconds)
         elif failed is None:
             await self._turns.pause_after_write(seconds)
@@ -315,8 +300,7 @@ class ZooKeeperWriter:
 
     async def _yield_to_leader(self, seconds: float) -> None:
         """Wait until the leader has written, after a slow transaction that took `seconds`. Otherwise two servers could
-        starve the leader: by the time that it learns that it lost a race, their next transaction is already on its
-        way."""
+        starve the leader: when it learns that it lost a race, their next transaction is already on its way."""
         self._leader_wrote.clear()
         self._paused_until = self._loop.time() + _YIELD_TIME_FACTOR * seconds
         with suppress(TimeoutError):
@@ -332,17 +316,15 @@ class ZooKeeperWriter:
                 commit.future.set_exception(unknown if commit.open_attempts else copy(error))
 
     def _fail_trimmed_attempts(self, index: KeyIndex) -> None:
-        """Fail the attempts whose position was trimmed from the log, because their outcome can't be learned any
-        more."""
+        """Fail the attempts whose position was trimmed from the log, because their outcome can't be learned."""
         for nonce, attempt in list(self._attempts.items()):
             if attempt.first <= index.position:
                 del self._attempts[nonce]
                 for commit in attempt.commits:
                     commit.open_attempts -= 1
                     if not commit.future.done():
-                        commit.future.set_exception(
-                            OutcomeUnknownError("ZooKeeper's log no longer shows whether a commit was written")
-                        )
+                        reason = "ZooKeeper's log no longer shows whether a commit was written"
+                        commit.future.set_exception(OutcomeUnknownError(reason))
 
     def _on_timeout(self, commit: _PendingCommit, deadline: float) -> None:
         """Fail a commit that has waited too long. Until `deadline`, keep waiting if ZooKeeper serves other requests."""

@@ -84,7 +84,9 @@ def test_rules_that_read_the_mirror_are_only_given_to_mirrored_kinds():
 
 def test_servers_and_backups_know_every_kind_that_a_feature_declares():
     root = Path(dkronpy.__file__).parent
-    declaration = re.compile(r"^\w+(: Final)? = (Single|Named|Quoted|Numbered|Labelled|OfExecution)\(", re.MULTILINE)
+    declaration = re.compile(
+        r"^\w+(: Final)? = (Singleton|Named|Quoted|Numbered|Labelled|Execution)Kind\(", re.MULTILINE
+    )
     files = [file for file in root.rglob("*.py") if declaration.search(file.read_text())]
     modules = [importlib.import_module(".".join(file.relative_to(root.parent).with_suffix("").parts)) for file in files]
     declared = {value for module in modules for value in vars(module).values() if isinstance(value, RecordKind)}
