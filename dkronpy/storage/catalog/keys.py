@@ -9,6 +9,7 @@ from typing import Final, TypeVar, cast
 
 import msgspec
 
+from dkronpy.core.model import records
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.auth.credentials import Link, LinkSecret, SecretRecord, TokenRecord, UserRecord, WebSession
 from dkronpy.core.model.auth.roles import Role
@@ -17,22 +18,6 @@ from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.model.records import (
-    Backfill,
-    ClearHistoryRecord,
-    ClusterSettings,
-    ConcurrencyGroup,
-    Cursor,
-    Drain,
-    Epoch,
-    IdempotencyRecord,
-    ImportedRuns,
-    KillRecord,
-    Lease,
-    Pause,
-    RunRecord,
-    TriggerRecord,
-)
 from dkronpy.core.model.runs.external_runs import HostReport, PingKey
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.planner.timing.clock_correction import correct_calendar, correct_pause
@@ -85,27 +70,27 @@ class Keys:
         edit_life_cycle = replace(LOCAL_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)
         self.edit = add(NumberedKind("edits", Edit, edit_life_cycle, mirrored=False))
         self.state = add(NamedKind("states", JobState, replace(SHARED_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)))
-        self.run = add(NumberedKind("runs", RunRecord, LOCAL_JOB_LIFE_CYCLE))
+        self.run = add(NumberedKind("runs", records.RunRecord, LOCAL_JOB_LIFE_CYCLE))
         # A standby only copies the run requests that are planned for a later time.
-        self.trigger = add(NumberedKind("triggers", TriggerRecord, SHARED_JOB_LIFE_CYCLE))
+        self.trigger = add(NumberedKind("triggers", records.TriggerRecord, SHARED_JOB_LIFE_CYCLE))
         self.host_report = add(LabelledKind("hostreports", HostReport, LOCAL_JOB_LIFE_CYCLE))
         self.ping = add(NamedKind("pings", PingKey, SHARED_JOB_LIFE_CYCLE))
-        self.kill = add(ExecutionKind("kills", KillRecord, LOCAL_JOB_LIFE_CYCLE))
-        self.clear = add(NamedKind("clears", ClearHistoryRecord, LOCAL_JOB_LIFE_CYCLE))
-        self.imported = add(NamedKind("imported", ImportedRuns, LOCAL_JOB_LIFE_CYCLE))
-        self.backfill = add(NamedKind("backfills", Backfill, replace(SHARED_LIFE_CYCLE, job=OnDelete.DELETED)))
+        self.kill = add(ExecutionKind("kills", records.KillRecord, LOCAL_JOB_LIFE_CYCLE))
+        self.clear = add(NamedKind("clears", records.ClearHistoryRecord, LOCAL_JOB_LIFE_CYCLE))
+        self.imported = add(NamedKind("imported", records.ImportedRuns, LOCAL_JOB_LIFE_CYCLE))
+        self.backfill = add(NamedKind("backfills", records.Backfill, replace(SHARED_LIFE_CYCLE, job=OnDelete.DELETED)))
         self.link = add(LabelledKind("links", Link, SHARED_JOB_LIFE_CYCLE))
 
         calendar_life_cycle = replace(CONFIG_LIFE_CYCLE, job=OnDelete.KEPT)
         self.calendar = add(NamedKind("calendars", CalendarRecord, calendar_life_cycle, correct_times=correct_calendar))
-        self.concurrency_group = add(QuotedKind("groups", ConcurrencyGroup, SHARED_LIFE_CYCLE))
-        self.cursor = add(SingletonKind("cursor", Cursor, replace(outlives_job, backup=OnBackup.RESTORED_LAST)))
-        self.pause = add(SingletonKind("pause", Pause, SHARED_LIFE_CYCLE, correct_times=correct_pause))
-        self.settings = add(SingletonKind("settings", ClusterSettings, CONFIG_LIFE_CYCLE))
+        self.concurrency_group = add(QuotedKind("groups", records.ConcurrencyGroup, SHARED_LIFE_CYCLE))
+        self.cursor = add(SingletonKind("cursor", records.Cursor, replace(outlives_job, backup=OnBackup.RESTORED_LAST)))
+        self.pause = add(SingletonKind("pause", records.Pause, SHARED_LIFE_CYCLE, correct_times=correct_pause))
+        self.settings = add(SingletonKind("settings", records.ClusterSettings, CONFIG_LIFE_CYCLE))
         self.zone = add(SingletonKind("timezone", ClusterZone, SHARED_LIFE_CYCLE))
         self.secret = add(NamedKind("secrets", SecretRecord, replace(CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY)))
 
-        self.drain = add(QuotedKind("drains", Drain, LOCAL_LIFE_CYCLE))
+        self.drain = add(QuotedKind("drains", records.Drain, LOCAL_LIFE_CYCLE))
         self.node_limits = add(QuotedKind("limits", NodeLimits, outlives_job))
         self.executor = add(NamedKind("executors", PluginDescription, LOCAL_LIFE_CYCLE))
 
@@ -116,15 +101,15 @@ class Keys:
         role_life_cycle = replace(CONFIG_LIFE_CYCLE, job=OnDelete.KEPT, channel=OnDelete.KEPT)
         self.role = add(NamedKind("roles", Role, replace(role_life_cycle, standby=OnStandby.TWO_WAY)))
         self.token = add(NamedKind("tokens", TokenRecord, replace(LOCAL_LIFE_CYCLE, growth=OnJoin.PROTECTED)))
-        self.idempotency_record = add(LabelledKind("receipts", IdempotencyRecord, outlives_job, mirrored=False))
+        self.idempotency_record = add(LabelledKind("receipts", records.IdempotencyRecord, outlives_job, mirrored=False))
         self.audit_event = add(NamedKind("activity", AuditEvent, replace(outlives_job, channel=OnDelete.KEPT)))
 
         for kind in extra_kinds:
             add(kind)
 
-        self.lease = add(SingletonKind("lease", Lease, not_backed_up, mirrored=False))
+        self.lease = add(SingletonKind("lease", records.Lease, not_backed_up, mirrored=False))
         # A mirror loads the epoch last, so that it notices a store that was emptied while it loaded.
-        self.epoch = add(SingletonKind("leader/epoch", Epoch, LOCAL_LIFE_CYCLE))
+        self.epoch = add(SingletonKind("leader/epoch", records.Epoch, LOCAL_LIFE_CYCLE))
 
         self.dependency_marker = f"{root}lineage"
         """A marker that is rewritten whenever a record begins to depend on a job or channel. It guards deletions."""

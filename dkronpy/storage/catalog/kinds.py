@@ -81,6 +81,7 @@ class LifeCycle:
 
     backup: OnBackup
     growth: OnJoin
+    """What happens when a cluster of one server grows."""
     standby: OnStandby
     job: OnDelete | DeletedWithLast
     channel: OnDelete | DeletedWithLast

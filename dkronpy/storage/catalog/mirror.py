@@ -26,14 +26,8 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import rollback
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
-from dkronpy.storage.store.contract import (
-    CompactedError,
-    Store,
-    StoreEntry,
-    StoreEvent,
-    StoreUnavailableError,
-    list_pages,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Store, StoreEntry, StoreEvent
 from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
@@ -152,7 +146,7 @@ class Mirror:
         """What the store lost when it was restored to an older state, until a leader has written it back."""
         self._emptied = False
         self._renumbered = False
-        """Whether the store has moved since the watch began."""
+        """Whether `renumber` was called since the watch began."""
         self._retry_requested = asyncio.Event()
         self.last_change: TimeNs = 0
         """The time at which the store was last read or reported a change. A leader changes its lease every second."""
@@ -264,9 +258,9 @@ class Mirror:
                 await self._load()
                 backoff.reset()
                 await self._follow()
-            except CompactedError as error:
+            except contract.CompactedError as error:
                 log.warning("loading everything from the store again: %s", error)
-            except StoreUnavailableError as error:
+            except contract.StoreUnavailableError as error:
                 self.healthy = False
                 delay = backoff.next_delay()
                 log.debug("the store can't be watched: %s; trying again in %.1f s", error, delay)
@@ -284,10 +278,10 @@ class Mirror:
             try:
                 async for events in self._store.watch(self.keys.root, self.revision):
                     if epoch in {event.key for event in events if event.value is None}:
-                        raise CompactedError("the store was emptied")
+                        raise contract.CompactedError("the store was emptied")
                     self._apply(events)
                 return
-            except CompactedError:
+            except contract.CompactedError:
                 if not self._renumbered:
                     raise
 
@@ -295,7 +289,7 @@ class Mirror:
         entries: list[StoreEntry] = []
         first_revision: int | None = None
         for kind in self._tables:
-            async for page in list_pages(self._store, self.keys.root + kind, page_size=5000):
+            async for page in contract.list_pages(self._store, self.keys.root + kind, page_size=5000):
                 first_revision = page.revision if first_revision is None else first_revision
                 entries.extend(page.entries)
         events = [StoreEvent(entry.key, entry.value, entry.revision) for entry in entries]
@@ -306,7 +300,7 @@ class Mirror:
                 log.error("%s", EMPTY_STORE_MESSAGE)
             self._emptied = emptied
             if emptied:
-                raise StoreUnavailableError(EMPTY_STORE_MESSAGE)
+                raise contract.StoreUnavailableError(EMPTY_STORE_MESSAGE)
             self._detect_rollback(entries_by_key)
             self.reload_count += 1
             mirrored = (self.keys.kinds[name].key(id) for name, table in self._tables.items() for id in table)

@@ -23,16 +23,8 @@ from dkronpy.storage.catalog.cascade import Cascade, Orphan
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
 from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror, Versioned
-from dkronpy.storage.store.contract import (
-    MAX_COMMIT_PARTS,
-    Delete,
-    Guard,
-    Operation,
-    Put,
-    Store,
-    StoreConflictError,
-    StoreUnavailableError,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 
 # ---- Errors.
 
@@ -217,7 +209,7 @@ class Writer:
 
         operations = [*operations, *cascade.operations]
         # Each orphan needs a guard, a deletion and an audit event.
-        room = (MAX_COMMIT_PARTS - len(guards) - len(operations)) // 3
+        room = (contract.MAX_COMMIT_PARTS - len(guards) - len(operations)) // 3
         orphans = cascade.orphans
         while len(orphans) > room:
             if await commit(orphans[:room]) is None:
@@ -240,7 +232,7 @@ class Writer:
             operations = [*operations, Put(record_key, encode(IdempotencyRecord(request.digest, self._now(), effect)))]
         try:
             revision = await self._commit_unless_emptied(guards, operations)
-        except StoreConflictError as conflict:
+        except contract.StoreConflictError as conflict:
             if conflict.key == record_key:
                 raise AlreadyDoneError("", "a request with this Idempotency-Key has been carried out") from None
             entry = await self._store.get(conflict.key)
@@ -260,11 +252,11 @@ class Writer:
         while True:
             try:
                 return await self._store.commit([*guards, Guard(key, revision)], operations)
-            except StoreConflictError as conflict:
+            except contract.StoreConflictError as conflict:
                 if conflict.key != key:
                     raise
             if (entry := await self._store.get(key)) is None:
-                raise StoreUnavailableError(EMPTY_STORE_MESSAGE)
+                raise contract.StoreUnavailableError(EMPTY_STORE_MESSAGE)
             # The epoch has only changed because there is a new leader, which is no conflict for this commit.
             revision = entry.revision
 

@@ -14,18 +14,7 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history.changes import (
-    ApplyChange,
-    DeleteRuns,
-    DeleteStatistics,
-    HistoryChange,
-    PruneAuditEvents,
-    ReplaceOutput,
-    RewriteFires,
-    WriteAuditEvents,
-    WriteRuns,
-    WriteStatistics,
-)
+from dkronpy.storage.history import changes
 from dkronpy.storage.history.contract import (
     NO_OVERRIDES,
     AuditEventWithId,
@@ -155,18 +144,18 @@ class HistoryWriteQueue:
 class DatabaseAuditLog(AuditLog):
     """The audit log in a database. `read` and `change` run its work in the transactions of the history."""
 
-    def __init__(self, read: TransactionRunner, change: ApplyChange) -> None:
+    def __init__(self, read: TransactionRunner, change: changes.ApplyChange) -> None:
         self._read = read
         self._change = change
 
     async def write(self, events: Mapping[str, AuditEvent]) -> None:
-        await self._change(WriteAuditEvents(dict(events)))
+        await self._change(changes.WriteAuditEvents(dict(events)))
 
     async def list_newest(self, query: AuditQuery, limit: int) -> Sequence[AuditEventWithId]:
         return await self._read(lambda tables: tables.audit_log.list_newest(query, limit))
 
     async def prune(self, before: str) -> None:
-        await self._change(PruneAuditEvents(before))
+        await self._change(changes.PruneAuditEvents(before))
 
 
 # ---- A history in a database. A database provides `Tables` and a way to run work in transactions.
@@ -200,10 +189,10 @@ class DatabaseHistory(History):
     async def _record(self, tables: Tables, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         await self._build_write(executions, chunks).apply(tables)
 
-    def _build_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> WriteRuns:
-        return WriteRuns(executions, chunks, {chunk.job: self.output_limit(chunk.job) for chunk in chunks})
+    def _build_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> changes.WriteRuns:
+        return changes.WriteRuns(executions, chunks, {chunk.job: self.output_limit(chunk.job) for chunk in chunks})
 
-    async def _apply_change(self, change: HistoryChange) -> int | None:
+    async def _apply_change(self, change: changes.HistoryChange) -> int | None:
         """Make a change in a transaction. Return its result once it is durable."""
         return await self._write(change.apply)
 
@@ -253,7 +242,7 @@ class DatabaseHistory(History):
         return await self._read(lambda tables: read_tails(tables, lengths))
 
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
-        await self._apply_change(ReplaceOutput((job, group, attempt, node), text, size))
+        await self._apply_change(changes.ReplaceOutput((job, group, attempt, node), text, size))
 
     async def daily_counts(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
         dates = recent_dates(days, today)
@@ -267,16 +256,16 @@ class DatabaseHistory(History):
         return [counts.get(day) or DayCount(day, 0, 0) for day in dates]
 
     async def delete(self, job: str, *, until: TimeNs) -> int:
-        await self._apply_change(DeleteStatistics(job, until))
+        await self._apply_change(changes.DeleteStatistics(job, until))
         deleted = 0
-        while batch := await self._apply_change(DeleteRuns(job, until, _EXECUTIONS_PER_TRANSACTION)):
+        while batch := await self._apply_change(changes.DeleteRuns(job, until, _EXECUTIONS_PER_TRANSACTION)):
             deleted += batch
         return deleted
 
     async def rewrite(self, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
         pairs = list(records.items())
         for start in range(0, len(pairs), _EXECUTIONS_PER_TRANSACTION):
-            await self._apply_change(RewriteFires(job, pairs[start : start + _EXECUTIONS_PER_TRANSACTION]))
+            await self._apply_change(changes.RewriteFires(job, pairs[start : start + _EXECUTIONS_PER_TRANSACTION]))
         self._pruner.mark_changed([job])
 
     async def prune(
@@ -289,7 +278,7 @@ class DatabaseHistory(History):
 
     async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         if statistics:
-            await self._apply_change(WriteStatistics(statistics))
+            await self._apply_change(changes.WriteStatistics(statistics))
 
     async def get_statistics(self, jobs: Collection[str]) -> dict[str, JobStatistics]:
         records = await self._read(lambda tables: tables.get_statistics(jobs)) if jobs else []

@@ -10,17 +10,8 @@ from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Final
 
-from dkronpy.storage.store.contract import (
-    Guard,
-    Operation,
-    OutcomeUnknownError,
-    Page,
-    Store,
-    StoreEntry,
-    StoreEvent,
-    StoreFullError,
-    StoreUnavailableError,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Guard, Operation, Page, Store, StoreEntry, StoreEvent
 from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
@@ -29,7 +20,7 @@ RECOVERY_SECONDS: Final = 10.0
 """The store has recovered when no call fails for this long after a successful call. One success is not enough, because
 a store that throttles or denies a permission still answers some calls."""
 MEMBER_CHECK_INTERVAL_SECONDS: Final = 15.0
-_OUTAGE_ERRORS: Final = (StoreUnavailableError, OutcomeUnknownError, StoreFullError)
+_OUTAGE_ERRORS: Final = (contract.StoreUnavailableError, contract.OutcomeUnknownError, contract.StoreFullError)
 
 
 class MonitoredStore(Store):
@@ -99,7 +90,7 @@ class MonitoredStore(Store):
     async def _check_members(self) -> None:
         try:
             failures = await self._store.failing_members()
-        except (StoreUnavailableError, OSError) as error:
+        except (contract.StoreUnavailableError, OSError) as error:
             log.debug("can't ask the store about its members: %s", error)
             return
         for member in sorted(failures.keys() - self.member_failures.keys()):

@@ -15,18 +15,8 @@ from dkronpy.core.values.units import MINUTE
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writing import REQUEST_ORIGIN, Now, Writer, audit_id
-from dkronpy.storage.store.contract import (
-    MAX_COMMIT_PARTS,
-    Guard,
-    Operation,
-    OutcomeUnknownError,
-    Page,
-    Put,
-    Store,
-    StoreEntry,
-    StoreError,
-    StoreEvent,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Guard, Operation, Page, Put, Store, StoreEntry, StoreEvent
 from dkronpy.util.logs import FirstFailureLogger
 
 log = logging.getLogger(__name__)
@@ -42,7 +32,7 @@ MAX_REFUSALS_PER_WINDOW: Final = 200
 """The number of events that refused requests from all addresses together can create in a window."""
 FLUSH_INTERVAL_SECONDS: Final = 0.5
 SHUTDOWN_FLUSH_TIMEOUT_SECONDS: Final = 3.0
-_EVENTS_PER_COMMIT: Final = MAX_COMMIT_PARTS // 2
+_EVENTS_PER_COMMIT: Final = contract.MAX_COMMIT_PARTS // 2
 _MAX_TEXT_CHARS: Final = 200
 
 Archive = Callable[[str, AuditEvent], None]
@@ -109,7 +99,7 @@ class Auditor(Writer):
                 try:
                     await self._flush()
                     failures.succeeded()
-                except StoreError as error:
+                except contract.StoreError as error:
                     failures.failed("can't record acts in the store, trying again: %s", error)
                     self._has_unwritten.set()
                 await asyncio.sleep(FLUSH_INTERVAL_SECONDS)
@@ -120,7 +110,7 @@ class Auditor(Writer):
         try:
             async with asyncio.timeout(SHUTDOWN_FLUSH_TIMEOUT_SECONDS):
                 await self._flush()
-        except (StoreError, TimeoutError) as error:
+        except (contract.StoreError, TimeoutError) as error:
             log.warning("%d acts are not in the store: %s", len(self._unwritten), str(error) or "it does not answer")
 
     async def _flush(self) -> None:
@@ -168,7 +158,7 @@ class ArchivedStore(Store):
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         try:
             revision = await self._store.commit(guards, operations)
-        except OutcomeUnknownError:
+        except contract.OutcomeUnknownError:
             self._archive_events(operations)  # an extra event in the archive is better than a missing event
             raise
         self._archive_events(operations)

@@ -36,7 +36,7 @@ class ControlWriter(Writer):
             self._keys.pause,
             None,
             lambda old: old if old and old.is_active else Pause(self._now(), 0, reason, by),
-            self._audit_callback(by, AuditAction.PAUSED, ObjectKind.SCHEDULING, detail=reason),
+            lambda _, __: self._audit(by, AuditAction.PAUSED, ObjectKind.SCHEDULING, detail=reason),
         )
         return pause
 
@@ -46,7 +46,7 @@ class ControlWriter(Writer):
             self._keys.pause,
             None,
             lambda old: msgspec.structs.replace(old, until=self._now()) if old and old.is_active else old,
-            self._audit_callback(by, AuditAction.RESUMED, ObjectKind.SCHEDULING),
+            lambda _, __: self._audit(by, AuditAction.RESUMED, ObjectKind.SCHEDULING),
         )
         return pause or Pause(0, 0)
 

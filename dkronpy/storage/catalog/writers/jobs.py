@@ -18,22 +18,12 @@ from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.values.units import TimeNs
+from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.cascade import plan_cascade
 from dkronpy.storage.catalog.job_names import ancestors_of, renamed_job_hint, state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writing import (
-    EditConflictError,
-    HasDependentsError,
-    JobError,
-    JobNotFoundError,
-    OwnedByDirectoryError,
-    ParentNotFoundError,
-    Writer,
-    check_startable,
-    guard_unchanged,
-    is_owned_by_directory,
-)
+from dkronpy.storage.catalog.writing import Writer, check_startable, guard_unchanged, is_owned_by_directory
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, list_all
 
 MAX_ANCESTORS = 50
@@ -89,7 +79,7 @@ class JobRecordWriter(Writer):
 
         def make(old: Job | None) -> Job:
             if old is None:
-                raise JobNotFoundError(name)
+                raise writing.JobNotFoundError(name)
             return msgspec.structs.replace(edit(old), source="", removed_from="")
 
         return await self._write(name, make, by=by, expect=expect, take=take)
@@ -116,7 +106,7 @@ class JobRecordWriter(Writer):
             guards = [guard_unchanged(keys.job(name), current)]
             if old is not None:
                 if is_owned_by_directory(old, job.source, take):
-                    raise OwnedByDirectoryError.job(old)
+                    raise writing.OwnedByDirectoryError.job(old)
                 self._check_edit(old, job)
                 previous_edit = old.since
             elif name in self._mirror.states or self._mirror.last_job_deletion >= now:
@@ -207,14 +197,14 @@ class JobRecordWriter(Writer):
             current = self._require_job(name)
             _check_expected(current, expect)
             if is_owned_by_directory(current.value, source, take):
-                raise OwnedByDirectoryError.job(current.value)
+                raise writing.OwnedByDirectoryError.job(current.value)
             self._check_edit(current.value, None)
             if dependents := self._mirror.dependents.get(name):
                 visible = ", ".join(sorted(filter(can_see, dependents)))
                 hidden = "" if all(map(can_see, dependents)) else "jobs that your roles don't show"
                 others = " and ".join(filter(None, (visible, hidden)))
                 fix = "delete those first, or remove it from their parents"
-                raise HasDependentsError("dependent_jobs", f"job {name!r} is the parent of {others}: {fix}")
+                raise writing.HasDependentsError("dependent_jobs", f"job {name!r} is the parent of {others}: {fix}")
             since = max(self._now(), current.value.since + 1)
             guards = [guard_unchanged(keys.job(name), current), dependency_guard]
             operations = [
@@ -258,7 +248,7 @@ def inherit_shadow(job: Job, old: Job | None) -> Job:
 
 def parent_errors(
     mirror: Mirror, job: Job, can_see: Callable[[str, str], bool] = lambda _job, _parent: True
-) -> Iterator[JobError]:
+) -> Iterator[writing.JobError]:
     """Yield what is wrong with the job's parents: they don't exist, form a loop, or are too many. A parent for which
     `can_see(job, parent)` is false is hidden from the user, and is reported as missing."""
     field = "parent_job" if job.parent_job else "depends_on"
@@ -266,20 +256,24 @@ def parent_errors(
         field_path = field if job.parent_job else f"{field}.parents.{index}.job"
         if parent != job.name and not (parent in mirror.jobs and can_see(job.name, parent)):
             renamed = renamed_job_hint(mirror, parent, functools.partial(can_see, job.name))
-            yield ParentNotFoundError(field_path, renamed or f"the parent {parent!r} does not exist: create it first")
+            yield writing.ParentNotFoundError(
+                field_path, renamed or f"the parent {parent!r} does not exist: create it first"
+            )
             continue
         siblings = mirror.dependents.get(parent, ())
         if len(siblings) >= MAX_DEPENDENTS and job.name not in siblings:
-            yield JobError(field_path, f"{parent!r} already has {MAX_DEPENDENTS} dependent jobs, and can't have more")
+            yield writing.JobError(
+                field_path, f"{parent!r} already has {MAX_DEPENDENTS} dependent jobs, and can't have more"
+            )
     try:
         if len(ancestors_of(mirror, job)) > MAX_ANCESTORS:
             message = f"a job can have at most {MAX_ANCESTORS} ancestors (parents, their parents and so on)"
-            yield JobError(field, message)
+            yield writing.JobError(field, message)
     except DependencyLoopError as error:
-        yield JobError(field, f"{error}: a job can't be its own parent, directly or through others")
+        yield writing.JobError(field, f"{error}: a job can't be its own parent, directly or through others")
 
 
 def _check_expected(job: Versioned[Job] | None, expect: int | None) -> None:
     if expect is not None and expect != (0 if job is None else job.revision):
         fix = "read it again (the ETag names its revision)"
-        raise EditConflictError("", f"the job has changed since it was read: {fix}")
+        raise writing.EditConflictError("", f"the job has changed since it was read: {fix}")

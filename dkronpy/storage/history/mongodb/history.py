@@ -8,24 +8,8 @@ from ssl import PROTOCOL_TLS_CLIENT, SSLContext
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
-from pymongo import AsyncMongoClient, IndexModel
+from pymongo import AsyncMongoClient, IndexModel, errors, monitoring
 from pymongo.asynchronous.database import AsyncDatabase
-from pymongo.errors import (
-    BulkWriteError,
-    ConfigurationError,
-    ConnectionFailure,
-    InvalidOperation,
-    InvalidURI,
-    OperationFailure,
-    PyMongoError,
-    WriteConcernError,
-)
-from pymongo.monitoring import (
-    ServerHeartbeatFailedEvent,
-    ServerHeartbeatListener,
-    ServerHeartbeatStartedEvent,
-    ServerHeartbeatSucceededEvent,
-)
 from pymongo.uri_parser import parse_uri
 
 from dkronpy.storage.history.contract import History, HistoryError, HistoryFullError, OutputLimit, keep_whole_output
@@ -113,7 +97,7 @@ class _MongoClient:
             await self._client.close()
 
 
-class _Heartbeats(ServerHeartbeatListener):
+class _Heartbeats(monitoring.ServerHeartbeatListener):
     """Tracks pymongo's heartbeats, each of which may be opening a connection."""
 
     def __init__(self) -> None:
@@ -121,15 +105,15 @@ class _Heartbeats(ServerHeartbeatListener):
         self._idle = asyncio.Event()
         self._idle.set()
 
-    def started(self, event: ServerHeartbeatStartedEvent) -> None:
+    def started(self, event: monitoring.ServerHeartbeatStartedEvent) -> None:
         if not event.awaited:  # awaited heartbeats use an open connection
             self._under_way.add(event.connection_id)
             self._idle.clear()
 
-    def succeeded(self, event: ServerHeartbeatSucceededEvent) -> None:
+    def succeeded(self, event: monitoring.ServerHeartbeatSucceededEvent) -> None:
         self._on_heartbeat_end(event.connection_id)
 
-    def failed(self, event: ServerHeartbeatFailedEvent) -> None:
+    def failed(self, event: monitoring.ServerHeartbeatFailedEvent) -> None:
         self._on_heartbeat_end(event.connection_id)
 
     def _on_heartbeat_end(self, server: object) -> None:
@@ -161,7 +145,7 @@ class MongoHistory(ServerHistory[Database]):
         try:
             if dsn.startswith("mongodb://"):  # checking mongodb+srv:// would need DNS
                 parse_uri(dsn, validate=True)
-        except (InvalidURI, ConfigurationError, ValueError, OSError) as error:
+        except (errors.InvalidURI, errors.ConfigurationError, ValueError, OSError) as error:
             raise ValueError(f"not a MongoDB URI: {error}") from error
         self._server = MongoServer(dsn, password)
         self._interrupted = True
@@ -212,18 +196,18 @@ class MongoHistory(ServerHistory[Database]):
 
     def _translate_error(self, error: Exception) -> Exception:
         message = add_tls_hint(f"the history in MongoDB failed: {str(error)[:500]}")
-        code = error.code if isinstance(error, OperationFailure) else None
+        code = error.code if isinstance(error, errors.OperationFailure) else None
         match error:
             # pymongo raises InvalidOperation for a client that has been closed.
-            case ConnectionFailure() | OSError() | TimeoutError() | InvalidOperation():
+            case errors.ConnectionFailure() | OSError() | TimeoutError() | errors.InvalidOperation():
                 return HistoryUnavailableError(message)
-            case WriteConcernError() | BulkWriteError() if not is_acknowledged(error):
+            case errors.WriteConcernError() | errors.BulkWriteError() if not is_acknowledged(error):
                 return HistoryUnavailableError(f"{message}; a majority of the replica set must have each write")
-            case PyMongoError() if code in _DISK_FULL_CODES:
+            case errors.PyMongoError() if code in _DISK_FULL_CODES:
                 return HistoryFullError(f"{message}; free some space on its disk")
-            case PyMongoError() if code in _ACCESS_DENIED_CODES:
+            case errors.PyMongoError() if code in _ACCESS_DENIED_CODES:
                 return HistoryError(f"can't open the history in MongoDB: {str(error)[:500]}")
-            case PyMongoError():
+            case errors.PyMongoError():
                 return HistoryError(message)
             case _:
                 return error

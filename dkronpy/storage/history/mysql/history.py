@@ -13,26 +13,11 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 import asyncmy
 from asyncmy import Connection, errors
 
+from dkronpy.storage.history import server
 from dkronpy.storage.history.contract import History, HistoryError, HistoryFullError, OutputLimit, keep_whole_output
-from dkronpy.storage.history.mysql.schema import (
-    ADD_VERSION_KEY_SQL,
-    AUDIT_TABLE_SQL,
-    EXTERNAL_RUN_TABLE_SQL,
-    HAS_VERSION_KEY_SQL,
-    MIGRATIONS,
-    RUNS_VIEW_SQL,
-)
+from dkronpy.storage.history.mysql import schema
 from dkronpy.storage.history.options import HistoryOptions, PasswordSource, use_url_password
-from dkronpy.storage.history.server import (
-    CONNECT_TIMEOUT_SECONDS,
-    NO_PRIMARY_KEY_WARNING,
-    NO_VIEW_WARNING,
-    HistoryUnavailableError,
-    ServerHistory,
-    add_tls_hint,
-    load_tls_files,
-    pending_migrations,
-)
+from dkronpy.storage.history.server import HistoryUnavailableError, ServerHistory
 from dkronpy.storage.history.sql.statements import PARAMETER_PATTERN, Columns, Parameters, RowByRowConnection, Rows
 from dkronpy.storage.history.sql.tables import SqlTables
 
@@ -118,7 +103,7 @@ def connect_options(dsn: str, password: str | None = None) -> dict[str, Any]:
         "db": unquote(parts.path.strip("/")),
         "charset": "utf8mb4",
         "autocommit": True,
-        "connect_timeout": CONNECT_TIMEOUT_SECONDS,
+        "connect_timeout": server.CONNECT_TIMEOUT_SECONDS,
         "init_command": _SET_MODE_SQL,
     }
     if context := _create_tls_context(query):
@@ -135,7 +120,7 @@ def _create_tls_context(query: dict[str, str]) -> ssl.SSLContext | None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     if "sslrootcert" not in query:
         context.load_default_certs()
-    load_tls_files(context, query)
+    server.load_tls_files(context, query)
     context.check_hostname = mode == "verify-full"
     if mode == "require":
         context.verify_mode = ssl.CERT_NONE
@@ -206,18 +191,18 @@ class MysqlHistory(ServerHistory[Connection]):
         if not version_rows:
             await fetch("INSERT INTO dkron_history VALUES (0)")
         version = version_rows[0][0] if version_rows else 0
-        for number, statements in enumerate(pending_migrations(MIGRATIONS, version), version + 1):
+        for number, statements in enumerate(server.pending_migrations(schema.MIGRATIONS, version), version + 1):
             for statement in statements:
                 await fetch(statement)
             await fetch(f"UPDATE dkron_history SET version = {number}")
         if "external_run" not in names:
-            await fetch(EXTERNAL_RUN_TABLE_SQL)
+            await fetch(schema.EXTERNAL_RUN_TABLE_SQL)
         if "act" not in names:
-            await fetch(AUDIT_TABLE_SQL)
-        if not await fetch(HAS_VERSION_KEY_SQL):
-            await self._execute_optional(connection, ADD_VERSION_KEY_SQL, NO_PRIMARY_KEY_WARNING)
+            await fetch(schema.AUDIT_TABLE_SQL)
+        if not await fetch(schema.HAS_VERSION_KEY_SQL):
+            await self._execute_optional(connection, schema.ADD_VERSION_KEY_SQL, server.NO_PRIMARY_KEY_WARNING)
         if "runs" not in names:
-            await self._execute_optional(connection, RUNS_VIEW_SQL, NO_VIEW_WARNING)
+            await self._execute_optional(connection, schema.RUNS_VIEW_SQL, server.NO_VIEW_WARNING)
         await fetch("SELECT RELEASE_LOCK(concat('dkron history ', database()))")
 
     async def _execute_optional(self, connection: Connection, statement: str, warning: str) -> None:
@@ -244,7 +229,7 @@ class MysqlHistory(ServerHistory[Connection]):
         if not isinstance(error, errors.MySQLError) or isinstance(error, errors.DataError):
             return error
         code = error.args[0] if error.args else None
-        reason = add_tls_hint(str(error.args[-1])) if error.args else type(error).__name__
+        reason = server.add_tls_hint(str(error.args[-1])) if error.args else type(error).__name__
         message = f"the history in MySQL failed: {reason} ({code})"
         if code in _DISK_FULL_CODES:
             return HistoryFullError(f"{message}; free some space on its disk")

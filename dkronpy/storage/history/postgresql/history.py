@@ -20,16 +20,9 @@ from dkronpy.storage.history.contract import History, HistoryError, HistoryFullE
 from dkronpy.storage.history.options import HistoryOptions, PasswordSource, use_url_password
 from dkronpy.storage.history.postgresql.schema import find_missing_changes
 from dkronpy.storage.history.server import HistoryUnavailableError, ServerHistory, add_tls_hint, load_tls_files
+from dkronpy.storage.history.sql import tables
 from dkronpy.storage.history.sql.indexed_tables import IndexedTables
 from dkronpy.storage.history.sql.statements import PARAMETER_PATTERN, Columns, Parameters, Rows, SqlConnection
-from dkronpy.storage.history.sql.tables import (
-    EXECUTION_COLUMNS,
-    KEY_COLUMNS,
-    OUTPUT_COLUMNS,
-    execution_rows,
-    piece_rows,
-    same_key,
-)
 from dkronpy.storage.history.tables import ExecutionsByKey
 
 # ---- The history's SQL in PostgreSQL's dialect.
@@ -98,18 +91,20 @@ class PostgresTables(IndexedTables):
 
     async def insert_new(self, executions: Sequence[Execution]) -> tuple[set[ExecutionKey], ExecutionsByKey]:
         unless_stored = "ON CONFLICT (job, grp, attempt, node) DO NOTHING"
-        added = await self._insert("execution", EXECUTION_COLUMNS, execution_rows(executions), unless_stored)
+        added = await self._insert(
+            "execution", tables.EXECUTION_COLUMNS, tables.execution_rows(executions), unless_stored
+        )
         await self._put_external(execution for execution in executions if execution.key in added)
         others = [e.key for e in executions if e.key not in added] if len(added) < len(executions) else ()
         return added, await self.get_executions(others)
 
     async def begin_outputs(self, pieces: Sequence[tuple[ExecutionKey, int, bytes]]) -> set[ExecutionKey]:
-        unless_stored = f"WHERE (SELECT max(o.start) FROM output AS o WHERE {same_key('o')}) IS NULL"
-        return await self._insert("output", OUTPUT_COLUMNS, piece_rows(pieces), unless_stored)
+        unless_stored = f"WHERE (SELECT max(o.start) FROM output AS o WHERE {tables.same_key('o')}) IS NULL"
+        return await self._insert("output", tables.OUTPUT_COLUMNS, tables.piece_rows(pieces), unless_stored)
 
     async def _insert(self, table: str, columns: Columns, rows: Rows, condition: str) -> set[ExecutionKey]:
         """Insert the rows that `condition` allows, and return their keys."""
-        clauses = f"{condition} RETURNING {', '.join(KEY_COLUMNS)}"
+        clauses = f"{condition} RETURNING {', '.join(tables.KEY_COLUMNS)}"
         return set(map(tuple, await self._postgres.insert_returning(table, columns, rows, clauses)))
 
 

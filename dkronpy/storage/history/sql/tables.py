@@ -15,19 +15,8 @@ from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
 from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds, newest_first
-from dkronpy.storage.history.sql.statements import (
-    POSITION_SQL,
-    Columns,
-    Parameters,
-    Rows,
-    Span,
-    SqlAuditLog,
-    SqlConnection,
-    column_text,
-    count_statement,
-    in_states,
-    page_statements,
-)
+from dkronpy.storage.history.sql import statements
+from dkronpy.storage.history.sql.statements import POSITION_SQL, Columns, Parameters, Rows, column_text, in_states
 from dkronpy.storage.history.tables import DayChange, Extent, Piece, States, Tables
 from dkronpy.storage.history.text import Needle
 
@@ -73,9 +62,9 @@ _TAIL_START_SQL: Final = (
 
 
 class SqlTables(Tables):
-    def __init__(self, sql: SqlConnection) -> None:
+    def __init__(self, sql: statements.SqlConnection) -> None:
         self._sql = sql
-        self.audit_log = SqlAuditLog(sql)
+        self.audit_log = statements.SqlAuditLog(sql)
 
     async def _look_up(
         self, columns: str, table: str, row_columns: Columns, rows: Collection[Sequence[Any]], where: str = ""
@@ -133,7 +122,7 @@ class SqlTables(Tables):
         if _matches_nothing(query):
             return page
         columns = f"{POSITION_SQL}, record" if query.jobs is None else POSITION_SQL
-        for statement, parameters in page_statements(self._sql, query, after, columns):
+        for statement, parameters in statements.page_statements(self._sql, query, after, columns):
             if query.jobs is not None:
                 # Many executions of other jobs may lie in between, so pick keys from an index before reading records.
                 join = f"{self._sql.join} execution ON {same_key('execution', 'seen')}"
@@ -162,7 +151,7 @@ class SqlTables(Tables):
             if number == _MAX_SCANNED_SPANS:
                 return candidates, await self._position_before_next(query, last)
             part = msgspec.structs.replace(query, group=None, since=first, until=last)
-            for page, parameters in page_statements(self._sql, part, after, POSITION_SQL):
+            for page, parameters in statements.page_statements(self._sql, part, after, POSITION_SQL):
                 more, count, position = await self._scan_page(page, parameters, text, remaining)
                 candidates += more
                 remaining -= count
@@ -176,7 +165,7 @@ class SqlTables(Tables):
         page = await self.read_page(query, _position_after_group(until + 1), 1)
         return _position_after_group(page[0].group + 1) if page else None
 
-    async def candidate_spans(self, text: Needle, since: int, until: int) -> tuple[list[Span], int | None]:
+    async def candidate_spans(self, text: Needle, since: int, until: int) -> tuple[list[statements.Span], int | None]:
         """Return the spans of groups in [since, until] whose output may contain `text`, newest first. If only a part of
         the range was examined, also return the group at which to continue downwards."""
         return [(since, until)], None
@@ -209,7 +198,7 @@ class SqlTables(Tables):
     async def count(self, query: ExecutionQuery) -> int:
         if _matches_nothing(query):
             return 0
-        statement, parameters = count_statement(self._sql, query)
+        statement, parameters = statements.count_statement(self._sql, query)
         return (await self._sql.fetch(statement, **parameters))[0][0]
 
     async def neighbours(self, job: str, group: int) -> list[Execution]:

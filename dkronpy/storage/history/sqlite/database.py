@@ -20,13 +20,7 @@ from typing import Any, Generic, TypeVar
 import msgspec
 
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryFullError
-from dkronpy.storage.history.sqlite.schema import (
-    APPLICATION_ID,
-    HAS_OLD_WRITER_SQL,
-    INVALIDATE_INDEX_SQL,
-    MIGRATIONS,
-    UNVERSIONED_OBJECTS,
-)
+from dkronpy.storage.history.sqlite import schema
 from dkronpy.storage.history.text import contains_any_case
 
 log = logging.getLogger(__name__)
@@ -304,22 +298,23 @@ def _migrate(connection: sqlite3.Connection, path: Path) -> None:
     (application,) = connection.execute("PRAGMA application_id").fetchone()
     (version,) = connection.execute("PRAGMA user_version").fetchone()
     (objects,) = connection.execute("SELECT count(*) FROM sqlite_master").fetchone()
-    if application != APPLICATION_ID and (application or version or objects):
+    if application != schema.APPLICATION_ID and (application or version or objects):
         raise HistoryError(f"{path} is another program's database: move it away, or name another file for the history")
-    if version > len(MIGRATIONS):
+    newest = len(schema.MIGRATIONS)
+    if version > newest:
         raise HistoryError(
             f"the history {path} has schema {version}, but this version of dkronpy only knows schemas up to "
-            f"{len(MIGRATIONS)}: start the newer version that wrote it, or move the file away to start a new history"
+            f"{newest}: start the newer version that wrote it, or move the file away to start a new history"
         )
     connection.execute("PRAGMA journal_mode = WAL")
-    for number, script in enumerate(MIGRATIONS[version:], version + 1):
-        set_version = f"PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {number};"
+    for number, script in enumerate(schema.MIGRATIONS[version:], version + 1):
+        set_version = f"PRAGMA application_id = {schema.APPLICATION_ID}; PRAGMA user_version = {number};"
         connection.executescript(f"BEGIN IMMEDIATE; {script} {set_version} COMMIT;")
     stored = {name for (name,) in connection.execute("SELECT name FROM sqlite_master")}
-    if missing := [script for name, script in UNVERSIONED_OBJECTS.items() if name not in stored]:
+    if missing := [script for name, script in schema.UNVERSIONED_OBJECTS.items() if name not in stored]:
         connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
-    if connection.execute(HAS_OLD_WRITER_SQL).fetchone():
-        connection.executescript(f"BEGIN IMMEDIATE; {INVALIDATE_INDEX_SQL} COMMIT;")
+    if connection.execute(schema.HAS_OLD_WRITER_SQL).fetchone():
+        connection.executescript(f"BEGIN IMMEDIATE; {schema.INVALIDATE_INDEX_SQL} COMMIT;")
 
 
 def _history_error(path: Path, error: Exception) -> Exception:

@@ -17,19 +17,8 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.output import OutputSegments
 from dkronpy.storage.history.rules import day_contribution
 from dkronpy.storage.history.store.keys import DayRecord, ExecutionChange, HistoryKeys, encode_output, encode_record
-from dkronpy.storage.store.contract import (
-    MAX_COMMIT_BYTES,
-    MAX_COMMIT_PARTS,
-    Delete,
-    Guard,
-    Operation,
-    Put,
-    Store,
-    StoreConflictError,
-    StoreUnavailableError,
-    key_bytes,
-    operation_bytes,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 
 _MAX_TOTALS_BYTES = 400
 _MAX_DAY_BYTES = 80
@@ -80,7 +69,12 @@ class CommitDraft:
         index_keys = self._keys.index_keys(new)
         # The record itself needs two parts: a guard and a put.
         parts = len(self.guards) + len(self.operations) + 2 + len(index_keys)
-        size = self.size + 2 * key_bytes(key) + len(record) + sum([key_bytes(index_key) for index_key in index_keys])
+        size = (
+            self.size
+            + 2 * contract.key_bytes(key)
+            + len(record)
+            + sum([contract.key_bytes(index_key) for index_key in index_keys])
+        )
         if self.operations and not self._fits(parts, size, len(self.days) + 1, max_parts):
             return False
         self._require_absent(key)
@@ -113,8 +107,10 @@ class CommitDraft:
 
     def add(self, other: CommitDraft) -> None:
         """Add the changes of a later draft."""
-        self.size += other.size - sum([operation_bytes(self.operations[key]) for key in self._replaced_by(other)])
-        self.size -= sum([key_bytes(key) for key in self.guards & other.guards])
+        self.size += other.size - sum(
+            [contract.operation_bytes(self.operations[key]) for key in self._replaced_by(other)]
+        )
+        self.size -= sum([contract.key_bytes(key) for key in self.guards & other.guards])
         self.guards |= other.guards
         self.operations |= other.operations
         for state, number in other.totals.items():
@@ -140,13 +136,13 @@ class CommitDraft:
     def _require_absent(self, key: str) -> None:
         if key not in self.guards:
             self.guards.add(key)
-            self.size += key_bytes(key)
+            self.size += contract.key_bytes(key)
 
     def _add_operation(self, operation: Operation) -> None:
         if operation.key in self.operations:
-            self.size -= operation_bytes(self.operations[operation.key])
+            self.size -= contract.operation_bytes(self.operations[operation.key])
         self.operations[operation.key] = operation
-        self.size += operation_bytes(operation)
+        self.size += contract.operation_bytes(operation)
 
     def _count_day(self, execution: Execution, sign: int) -> None:
         if added := day_contribution(execution):
@@ -156,7 +152,7 @@ class CommitDraft:
     def _fits(self, parts: int, size: int, days: int, max_parts: int) -> bool:
         """Return whether a commit still fits with the fencing guard, the totals and the counters of `days` days."""
         size += (days + 2) * self._keys.max_counter_key_bytes + days * _MAX_DAY_BYTES + _MAX_TOTALS_BYTES
-        return parts + days + 2 <= max_parts and size <= MAX_COMMIT_BYTES
+        return parts + days + 2 <= max_parts and size <= contract.MAX_COMMIT_BYTES
 
 
 async def guard_against_empty_store(store: Store, required_key: str) -> list[Guard]:
@@ -165,7 +161,7 @@ async def guard_against_empty_store(store: Store, required_key: str) -> list[Gua
     if not required_key:
         return []
     if (found := await store.get(required_key)) is None:
-        raise StoreUnavailableError("the store is empty; restore it")
+        raise contract.StoreUnavailableError("the store is empty; restore it")
     return [Guard(required_key, found.revision)]
 
 
@@ -182,9 +178,9 @@ async def write_statistics(store: Store, prefix: str, statistics: Sequence[JobSt
         batch: list[JobStatistics] = []
         size = len(required_key.encode())
         # Each job needs a guard and a put, and one part is reserved for the guard on `required_key`.
-        while remaining and len(batch) < (MAX_COMMIT_PARTS - 1) // 2:
-            size += len(_encode(remaining[0])) + 2 * key_bytes(prefix + remaining[0].job)
-            if batch and size > MAX_COMMIT_BYTES:
+        while remaining and len(batch) < (contract.MAX_COMMIT_PARTS - 1) // 2:
+            size += len(_encode(remaining[0])) + 2 * contract.key_bytes(prefix + remaining[0].job)
+            if batch and size > contract.MAX_COMMIT_BYTES:
                 break
             batch.append(remaining.popleft())
         await _write_statistics_batch(store, prefix, batch, required_key)
@@ -201,7 +197,7 @@ async def _write_statistics_batch(store: Store, prefix: str, batch: Sequence[Job
                 puts.append(Put(prefix + record.job, _encode(record)))
         if not any(stored):
             guards += await guard_against_empty_store(store, required_key)
-        with suppress(StoreConflictError):  # another server has written meanwhile, so compare again
+        with suppress(contract.StoreConflictError):  # another server has written meanwhile, so compare again
             if puts:
                 await store.commit(guards, puts)
             return
@@ -212,5 +208,5 @@ async def delete_statistics(store: Store, prefix: str, job: str, before: TimeNs)
     while (entry := await store.get(prefix + job)) is not None:
         if decode_statistics(entry.value).figures.origin >= before:
             return
-        with suppress(StoreConflictError):
+        with suppress(contract.StoreConflictError):
             await store.commit([Guard(prefix + job, entry.revision)], [Delete(prefix + job)])

@@ -17,16 +17,8 @@ import msgspec
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.values.units import TimeNs
+from dkronpy.storage.history import rules
 from dkronpy.storage.history.contract import RetentionPolicy
-from dkronpy.storage.history.rules import (
-    MAX_INT64,
-    MIN_INT64,
-    covers,
-    end_time,
-    merge_records,
-    newest_first,
-    should_keep_stored,
-)
 
 # ---- The keys of a history in a key-value store, and the codecs of their values.
 
@@ -58,9 +50,9 @@ _MAX_ATTEMPT: Final = 10**10 - 1
 def encode_group(group: int) -> str:
     """Return the part of a key that stands for `group`: 20 digits, smaller for newer groups, so the newest are listed
     first. Raises ValueError if `group` is no int64."""
-    if not MIN_INT64 <= group <= MAX_INT64:
+    if not rules.MIN_INT64 <= group <= rules.MAX_INT64:
         raise ValueError(f"group {group} is not a time in ns")
-    return f"{MAX_INT64 - group:020d}"
+    return f"{rules.MAX_INT64 - group:020d}"
 
 
 def job_sort_key(group: int, attempt: int, node: str) -> str:
@@ -78,7 +70,7 @@ def parse_sort_key(text: str) -> ExecutionKey:
     """Return the key of the execution that a result of `global_sort_key` stands for."""
     group, attempt, names = text.split("/", 2)
     node, _, job = names.rpartition(" ")
-    return job, MAX_INT64 - int(group), _MAX_ATTEMPT - int(attempt), node
+    return job, rules.MAX_INT64 - int(group), _MAX_ATTEMPT - int(attempt), node
 
 
 class HistoryKeys:
@@ -153,7 +145,7 @@ class RetentionSummary:
     def add(self, execution: Execution, merge_limit: int) -> None:
         """Add a new or changed record."""
         self._satisfied_policy = None
-        end = end_time(execution)
+        end = rules.end_time(execution)
         if end is not None and (self.oldest_end is None or end < self.oldest_end):
             self.oldest_end = end
         if execution.state.may_have_run:
@@ -185,7 +177,7 @@ class JobRecords:
     """All records of a job. Skipped or missed fires up to the merge limit are merged with their neighbours."""
 
     def __init__(self, records: Iterable[Execution], merge_limit: int) -> None:
-        self._records = sorted(records, key=newest_first)
+        self._records = sorted(records, key=rules.newest_first)
         self.merge_limit = merge_limit
 
     def __len__(self) -> int:
@@ -203,16 +195,16 @@ class JobRecords:
     def record(self, new: Execution) -> list[AtomicChanges]:
         """Add a record by the rules of `History.write`. Return the changes."""
         old = next((stored for stored in self._records if stored.key == new.key), None)
-        if old is not None and should_keep_stored(old, new):
+        if old is not None and rules.should_keep_stored(old, new):
             return []
         if old is None and not new.state.may_have_run and new.group <= self.merge_limit:
             before = (stored for stored in self._records if stored.state is new.state and stored.group < new.group)
             newest = next(before, None)
-            if newest is not None and covers(newest, new):
+            if newest is not None and rules.covers(newest, new):
                 return []
         if old is not None:
             self._records.remove(old)
-        insort(self._records, new, key=newest_first)
+        insort(self._records, new, key=rules.newest_first)
         return [[(old, new)], *self.merge()]
 
     def remove(self, records: Sequence[Execution]) -> list[AtomicChanges]:
@@ -226,7 +218,7 @@ class JobRecords:
         steps: list[AtomicChanges] = []
         kept: list[Execution] = []
         for newer in reversed(self._records):
-            combined = merge_records(kept[-1], newer) if kept and newer.group <= self.merge_limit else None
+            combined = rules.merge_records(kept[-1], newer) if kept and newer.group <= self.merge_limit else None
             if combined is None:
                 kept.append(newer)
             else:

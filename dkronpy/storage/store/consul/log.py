@@ -24,16 +24,9 @@ from typing import Final
 
 import msgspec
 
+from dkronpy.storage.store.consul import transactions
 from dkronpy.storage.store.consul.endpoints import ROOT_PREFIX, ConsulCallError, ConsulEndpoints
-from dkronpy.storage.store.consul.transactions import (
-    KvPair,
-    Op,
-    TransactionRejectedError,
-    access_denied_error,
-    encode,
-    read,
-    write,
-)
+from dkronpy.storage.store.consul.transactions import KvPair, Op, TransactionRejectedError
 from dkronpy.storage.store.contract import CompactedError, StoreError, StoreEvent, StoreUnavailableError
 from dkronpy.storage.store.watches import Commit
 
@@ -166,7 +159,7 @@ class ConsulLog:
         ops = [Op("get", _SEGMENT_KEY), Op("get", HEAD_KEY), _permission_check(ROOT_PREFIX)]
         for _ in range(_MAX_LOAD_ATTEMPTS):
             try:
-                current, _ = await read(self.endpoints, *ops)
+                current, _ = await transactions.read(self.endpoints, *ops)
                 break
             except TransactionRejectedError:
                 await self._create_first_segment()
@@ -175,14 +168,14 @@ class ConsulLog:
             raise StoreUnavailableError(f"keys are missing under {ROOT_PREFIX} in Consul: {fix}")
         number = _segment_number(current)
         self._segment = Segment(number, current.modify_index)
-        entries = await read(self.endpoints, Op("get-tree", _segment_prefix(number)))
+        entries = await transactions.read(self.endpoints, Op("get-tree", _segment_prefix(number)))
         self._entry_count = len(entries)
         self._bytes = sum(len(pair.value or b"") for pair in entries)
 
     async def _create_first_segment(self) -> None:
         ops = [Op("check-not-exists", _SEGMENT_KEY), Op("set", HEAD_KEY, b""), *_begin_segment_ops(1)]
         with suppress(TransactionRejectedError):  # another server was first
-            await write(self.endpoints, encode(ops))
+            await transactions.write(self.endpoints, transactions.encode(ops))
 
     async def _seal(self, segment: Segment) -> None:
         """Seal `segment` and begin the next segment. If another server has done that first, load its segment."""
@@ -192,7 +185,7 @@ class ConsulLog:
             expired = number - RETAINED_SEGMENTS
             ops += [Op("delete-tree", _segment_prefix(expired)), Op("delete-tree", _large_entry_prefix(expired))]
         try:
-            pairs = await write(self.endpoints, encode(ops))
+            pairs = await transactions.write(self.endpoints, transactions.encode(ops))
         except TransactionRejectedError:
             await self._load_current_segment()
         else:
@@ -225,7 +218,7 @@ class ConsulLog:
     async def _read_since(self, revision: int) -> tuple[list[Commit], int, _SegmentContents]:
         """Return the commits after `revision`, the number of the current segment, and what was read from it."""
         try:
-            [segment] = await read(self.endpoints, Op("get", _SEGMENT_KEY))
+            [segment] = await transactions.read(self.endpoints, Op("get", _SEGMENT_KEY))
         except TransactionRejectedError as error:
             raise CompactedError("the log of changes is gone") from error
         number = newest = _segment_number(segment)
@@ -233,7 +226,7 @@ class ConsulLog:
         commits: list[Commit] = []
         while True:
             contents = _SegmentContents()
-            pairs = await read(self.endpoints, Op("get-tree", _segment_prefix(number)))
+            pairs = await transactions.read(self.endpoints, Op("get-tree", _segment_prefix(number)))
             await contents.add(self.endpoints, number, pairs)
             if contents.start is None:
                 raise await self._explain_missing_segment(number, revision)
@@ -248,7 +241,7 @@ class ConsulLog:
     async def _explain_missing_segment(self, number: int, revision: int) -> StoreError:
         """Return the error for a segment whose first key is missing: it was deleted, or the token can't read it."""
         try:
-            await read(self.endpoints, _permission_check(_segment_prefix(number)))
+            await transactions.read(self.endpoints, _permission_check(_segment_prefix(number)))
         except StoreUnavailableError as error:
             return error
         return CompactedError(f"changes after revision {revision} are no longer kept")
@@ -262,7 +255,7 @@ class ConsulLog:
         except ConsulCallError as error:
             raise StoreUnavailableError(f"Consul did not return its changes: {error}") from error
         if response.filtered:
-            raise access_denied_error(_segment_prefix(number))
+            raise transactions.access_denied_error(_segment_prefix(number))
         if response.status == 404:
             return []
         try:
@@ -278,7 +271,7 @@ _decode_pairs: Final = msgspec.json.Decoder(list[KvPair]).decode
 
 async def _read_large_entry(endpoints: ConsulEndpoints, number: int, name: str) -> bytes:
     try:
-        [pair] = await read(endpoints, Op("get", f"{_large_entry_prefix(number)}{name}"))
+        [pair] = await transactions.read(endpoints, Op("get", f"{_large_entry_prefix(number)}{name}"))
     except TransactionRejectedError as error:
         raise CompactedError(f"changes of segment {number} are no longer kept") from error
     return pair.value or b""

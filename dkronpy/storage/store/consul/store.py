@@ -11,36 +11,14 @@ from collections.abc import Iterable, Sequence
 from contextlib import AsyncExitStack
 from typing import Final
 
+from dkronpy.storage.store import contract
 from dkronpy.storage.store.connections import CommitTasks, create_tls_context, parse_endpoints
+from dkronpy.storage.store.consul import transactions
 from dkronpy.storage.store.consul.endpoints import DEFAULT_PORT, ROOT_PREFIX, ConsulEndpoints
 from dkronpy.storage.store.consul.log import HEAD_KEY, ConsulLog, KeyChange, Segment, encode_changes
 from dkronpy.storage.store.consul.members import ConsulMembers
-from dkronpy.storage.store.consul.transactions import (
-    MAX_REQUEST_BYTES,
-    KvPair,
-    Op,
-    TransactionRejectedError,
-    access_denied_error,
-    encode,
-    read,
-    read_tree,
-    write,
-)
-from dkronpy.storage.store.contract import (
-    CommitTooLargeError,
-    Guard,
-    Operation,
-    Page,
-    Put,
-    Store,
-    StoreAccess,
-    StoreConflictError,
-    StoreEntry,
-    StoreOptions,
-    StoreUnavailableError,
-    check_size,
-    is_lease_renewal,
-)
+from dkronpy.storage.store.consul.transactions import KvPair, Op, TransactionRejectedError
+from dkronpy.storage.store.contract import Guard, Operation, Page, Put, Store, StoreAccess, StoreEntry, StoreOptions
 from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Watches
 from dkronpy.util.tls.outgoing import reloading_context
@@ -80,7 +58,7 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
 
     async def get(self, key: str) -> StoreEntry | None:
         try:
-            pairs = await read(self._require_open().endpoints, Op("get", _DATA_PREFIX + key))
+            pairs = await transactions.read(self._require_open().endpoints, Op("get", _DATA_PREFIX + key))
         except TransactionRejectedError:  # the key does not exist
             return None
         return _to_entry(pairs[0])
@@ -89,7 +67,9 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         log = self._require_open()
         while True:
             try:
-                head, *pairs = await read_tree(log.endpoints, Op("get", HEAD_KEY), prefix=_DATA_PREFIX + prefix)
+                head, *pairs = await transactions.read_tree(
+                    log.endpoints, Op("get", HEAD_KEY), prefix=_DATA_PREFIX + prefix
+                )
                 break
             except TransactionRejectedError:
                 # The head key is missing, so the store's keys were deleted. Opening the log creates it again.
@@ -101,7 +81,7 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         return Page(tuple(map(_to_entry, page)), head.modify_index, len(pairs) > first + limit)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        check_size(guards, operations)
+        contract.check_size(guards, operations)
         return await self._commits.run(self._transact(self._require_open(), guards, operations))
 
     async def failing_members(self) -> dict[str, str]:
@@ -120,23 +100,23 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
             transaction = _ConsulTransaction(self._transaction_number, guards, operations, unguarded)
             body, size = await transaction.build_request(log, segment)
             try:
-                pairs = await write(log.endpoints, body, priority=is_lease_renewal(operations))
+                pairs = await transactions.write(log.endpoints, body, priority=contract.is_lease_renewal(operations))
             except TransactionRejectedError as error:
                 failed_guard = transaction.first_failed_guard(problem.op_index for problem in error.problems)
                 if failed_guard is not None:
-                    raise StoreConflictError(guards[failed_guard].key) from None
+                    raise contract.StoreConflictError(guards[failed_guard].key) from None
                 reason = str(error)
                 # Either the segment was sealed, or another commit changed a key that was read above.
                 await log.refresh(segment)
             else:
                 revision = next((pair.modify_index for pair in pairs if pair.key == HEAD_KEY), None)
                 if revision is None:
-                    raise access_denied_error(HEAD_KEY)
+                    raise transactions.access_denied_error(HEAD_KEY)
                 if size is not None:
                     self._written_revision = max(self._written_revision, revision)
                     await log.count_entry(segment, size)
                 return revision
-        raise StoreUnavailableError(f"Consul rejected a commit {_MAX_COMMIT_ATTEMPTS} times: {reason}")
+        raise contract.StoreUnavailableError(f"Consul rejected a commit {_MAX_COMMIT_ATTEMPTS} times: {reason}")
 
 
 def create(options: StoreOptions) -> Store:
@@ -192,15 +172,15 @@ class _ConsulTransaction:
         """Return the request, and the size of its log entry if it changes anything. If the entry is too large for the
         request, write it separately first. Raises CommitTooLargeError or StoreUnavailableError."""
         if not self._changes:
-            return encode([*self._ops, Op("get", HEAD_KEY)]), None
+            return transactions.encode([*self._ops, Op("get", HEAD_KEY)]), None
         changes = encode_changes(self._changes)
         ops = [*self._ops, segment.check_op(), Op("set", HEAD_KEY, self._name.encode())]
-        body = encode([*ops, segment.append_op(self._name, changes)])
-        if len(body) > MAX_REQUEST_BYTES:
-            body = encode([*ops, segment.append_op(self._name, b"")])
-            if len(body) > MAX_REQUEST_BYTES:
-                limit = f"Consul accepts at most {MAX_REQUEST_BYTES} bytes in one request"
-                raise CommitTooLargeError(f"{limit}; this commit has {len(body)}")
+        body = transactions.encode([*ops, segment.append_op(self._name, changes)])
+        if len(body) > transactions.MAX_REQUEST_BYTES:
+            body = transactions.encode([*ops, segment.append_op(self._name, b"")])
+            if len(body) > transactions.MAX_REQUEST_BYTES:
+                limit = f"Consul accepts at most {transactions.MAX_REQUEST_BYTES} bytes in one request"
+                raise contract.CommitTooLargeError(f"{limit}; this commit has {len(body)}")
             await log.write_large(segment, self._name, changes)
         return body, len(changes)
 
@@ -218,7 +198,7 @@ async def _read_revisions(endpoints: ConsulEndpoints, keys: Sequence[str]) -> di
     present = list(keys)
     while present:
         try:
-            pairs = await read(endpoints, *(Op("get", _DATA_PREFIX + key) for key in present))
+            pairs = await transactions.read(endpoints, *(Op("get", _DATA_PREFIX + key) for key in present))
         except TransactionRejectedError as error:
             # One absent key fails the whole read, so the read is repeated without the absent keys.
             missing = {problem.op_index for problem in error.problems}

@@ -19,17 +19,8 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.storage.store.contract import (
-    CommitTooLargeError,
-    Delete,
-    Guard,
-    Operation,
-    Put,
-    StoreConflictError,
-    StoreEvent,
-    check_size,
-    operation_bytes,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, StoreEvent
 
 REVISIONS_PER_TRANSACTION: Final = 128
 """The number of revisions that are reserved for one transaction. A transaction always has fewer items."""
@@ -102,11 +93,11 @@ class WaitingCommit:
 
     def __init__(self, guards: Sequence[Guard], operations: Sequence[Operation], future: asyncio.Future[int]) -> None:
         """Raises CommitTooLargeError, and ValueError for a key that has no UTF-8 form."""
-        check_size(guards, operations)
+        contract.check_size(guards, operations)
         self.guards = guards
         self.operations = operations
         self.future = future
-        self.size = sum(map(operation_bytes, operations))
+        self.size = sum(map(contract.operation_bytes, operations))
         self.parts: dict[str, _KeyPart] = {}
         self._absent: set[str] = set()
         """The keys to delete that an earlier attempt found to be absent."""
@@ -119,7 +110,7 @@ class WaitingCommit:
         for key in self.parts:
             if len(key.encode()) > MAX_KEY_BYTES:
                 limit = f"DynamoDB keys can have at most {MAX_KEY_BYTES} bytes"
-                raise CommitTooLargeError(f"{limit}; {key[:40]!r}... is longer")
+                raise contract.CommitTooLargeError(f"{limit}; {key[:40]!r}... is longer")
 
     def deletes_existing(self, key: str) -> bool:
         """Return whether the commit deletes a key that exists, as far as this process knows. DynamoDB doesn't report
@@ -129,12 +120,12 @@ class WaitingCommit:
             return False
         return 0 not in part.required if part.required else key not in self._absent
 
-    def find_conflict(self, actual: Mapping[str, int]) -> StoreConflictError | None:
+    def find_conflict(self, actual: Mapping[str, int]) -> contract.StoreConflictError | None:
         """Return the conflict if a guard of this commit failed. `actual` holds the true revisions of the keys whose
         conditions failed. If no guard failed, remember which keys exist for the next attempt, and return None."""
         for guard in self.guards:
             if actual.get(guard.key, guard.revision) != guard.revision:
-                return StoreConflictError(guard.key)
+                return contract.StoreConflictError(guard.key)
         for key in self.parts.keys() & actual.keys():
             if actual[key]:
                 self._absent.discard(key)
@@ -262,7 +253,7 @@ class CommitBatch:
         """Return a transaction for these commits that follows revision `before`."""
         return TransactionAttempt(self.commits, [*self._parts], before)
 
-    def drop_conflicting(self, actual: Mapping[str, int]) -> list[tuple[WaitingCommit, StoreConflictError]]:
+    def drop_conflicting(self, actual: Mapping[str, int]) -> list[tuple[WaitingCommit, contract.StoreConflictError]]:
         """Remove and return the commits whose guards have failed. `WaitingCommit.find_conflict` explains `actual`."""
         outcomes = [(commit, commit.find_conflict(actual)) for commit in self.commits]
         kept = [commit for commit, conflict in outcomes if conflict is None]

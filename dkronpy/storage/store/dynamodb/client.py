@@ -17,16 +17,8 @@ from urllib.parse import urlsplit
 from aiobotocore.config import AioConfig
 from aiobotocore.session import AioSession
 from aiohttp import ClientConnectorError
-from botocore.exceptions import (
-    BotoCoreError,
-    ClientError,
-    ConnectTimeoutError,
-    EndpointConnectionError,
-    HTTPClientError,
-    NoCredentialsError,
-    ProxyConnectionError,
-    SSLError,
-)
+from botocore import exceptions
+from botocore.exceptions import BotoCoreError, ClientError
 
 from dkronpy import __version__
 from dkronpy.storage.store.connections import CallFailureKind, create_tls_context
@@ -113,12 +105,12 @@ def classify_error(error: BotoCoreError | ClientError) -> CallFailureKind:
             return CallFailureKind.RETRY
         status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
         return CallFailureKind.UNKNOWN if status >= 500 else CallFailureKind.REJECTED
-    if isinstance(error, EndpointConnectionError):  # botocore also raises this when a connection breaks
+    if isinstance(error, exceptions.EndpointConnectionError):  # botocore also raises this when a connection breaks
         unsent = isinstance(error.kwargs.get("error"), ClientConnectorError | socket.gaierror)
         return CallFailureKind.RETRY if unsent else CallFailureKind.UNKNOWN
-    if isinstance(error, ConnectTimeoutError | ProxyConnectionError | SSLError):
+    if isinstance(error, exceptions.ConnectTimeoutError | exceptions.ProxyConnectionError | exceptions.SSLError):
         return CallFailureKind.RETRY
-    return CallFailureKind.UNKNOWN if isinstance(error, HTTPClientError) else CallFailureKind.REJECTED
+    return CallFailureKind.UNKNOWN if isinstance(error, exceptions.HTTPClientError) else CallFailureKind.REJECTED
 
 
 def describe_error(error: BotoCoreError | ClientError) -> str:
@@ -128,7 +120,7 @@ def describe_error(error: BotoCoreError | ClientError) -> str:
         return f"{text}: renew the credentials"
     if _error_code(error) in _ACCESS_DENIED_CODES:
         return f"{text}: check the access key, its secret and its permissions"
-    if isinstance(error, NoCredentialsError):
+    if isinstance(error, exceptions.NoCredentialsError):
         return (
             "no credentials: give an access key as backend-username and its secret as backend-password, or leave them "
             "where AWS's tools look for them"
@@ -217,7 +209,7 @@ class DynamoDbClient:
         resources = AsyncExitStack()
         try:
             if not self._access.user and await session.get_credentials() is None:
-                raise NoCredentialsError
+                raise exceptions.NoCredentialsError
             client = await resources.enter_async_context(
                 session.create_client(
                     "dynamodb",

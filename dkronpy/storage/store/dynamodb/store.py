@@ -12,16 +12,8 @@ from contextlib import AsyncExitStack, suppress
 from itertools import chain
 from typing import Final
 
-from dkronpy.storage.store.contract import (
-    CompactedError,
-    Guard,
-    Operation,
-    Page,
-    Store,
-    StoreAccess,
-    StoreEntry,
-    StoreOptions,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Guard, Operation, Page, Store, StoreAccess, StoreEntry, StoreOptions
 from dkronpy.storage.store.dynamodb.batch import TransactionAttempt, WaitingCommit, sort_key, transaction_number
 from dkronpy.storage.store.dynamodb.client import parse_table_address
 from dkronpy.storage.store.dynamodb.table import DynamoDbTable
@@ -103,7 +95,7 @@ class TableLog:
 
 def _check_not_restored(read: int, newest: int) -> None:
     if newest < read:
-        raise CompactedError(f"the table was restored from a backup: transaction {read} is gone")
+        raise contract.CompactedError(f"the table was restored from a backup: transaction {read} is gone")
 
 
 class DynamoDbStore(ChangeLogStore[TransactionQueue]):
@@ -166,7 +158,7 @@ class DynamoDbStore(ChangeLogStore[TransactionQueue]):
                             found.pop(event.key, None)
                         elif first <= sort_key(event.key) <= end:
                             found[event.key] = StoreEntry(event.key, event.value, event.revision)
-            except CompactedError:  # too many commits since `before`
+            except contract.CompactedError:  # too many commits since `before`
                 continue
             if found or not more:
                 entries = [found[key] for key in sorted(found)]

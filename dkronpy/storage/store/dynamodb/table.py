@@ -13,19 +13,8 @@ from botocore.exceptions import BotoCoreError
 
 from dkronpy.storage.store.connections import CallFailureKind
 from dkronpy.storage.store.contract import CompactedError, StoreAccess, StoreEntry, StoreError, StoreUnavailableError
-from dkronpy.storage.store.dynamodb.batch import (
-    FORMAT_VERSION,
-    HEAD_KEY,
-    LOG_RING_SLOTS,
-    Item,
-    TransactionAttempt,
-    decode_log_item,
-    head_item,
-    item_key,
-    log_item_key,
-    revision_of,
-    transaction_number,
-)
+from dkronpy.storage.store.dynamodb import batch
+from dkronpy.storage.store.dynamodb.batch import FORMAT_VERSION, HEAD_KEY, LOG_RING_SLOTS, Item, TransactionAttempt
 from dkronpy.storage.store.dynamodb.client import DynamoDbClient, DynamoDbError, TableAddress
 from dkronpy.storage.store.watches import Commit
 
@@ -68,12 +57,12 @@ class DynamoDbTable:
             response = await self._read("get_item", Key=HEAD_KEY, ConsistentRead=True)
             if "Item" not in response:
                 raise StoreUnavailableError(f"the table {self.address} has lost its head: restart all servers")
-            if (newest := revision_of(response["Item"])) >= at_least:
+            if (newest := batch.revision_of(response["Item"])) >= at_least:
                 return newest
             await asyncio.sleep(_VISIBILITY_POLL_SECONDS)
 
     async def get(self, key: str) -> StoreEntry | None:
-        response = await self._read("get_item", Key=item_key(key), ConsistentRead=True)
+        response = await self._read("get_item", Key=batch.item_key(key), ConsistentRead=True)
         return _to_entry(response["Item"]) if "Item" in response else None
 
     async def read_entries(self, first: bytes, last: bytes, limit: int) -> list[StoreEntry]:
@@ -104,17 +93,17 @@ class DynamoDbTable:
         number of the last transaction that was found."""
         ring_end = (first // LOG_RING_SLOTS + 1) * LOG_RING_SLOTS - 1  # a query can't cross the end of the ring
         last = min(last, first + _MAX_TRANSACTIONS_PER_QUERY - 1, ring_end)
-        keys = [log_item_key(transaction)["k"]["B"] for transaction in (first, last)]
+        keys = [batch.log_item_key(transaction)["k"]["B"] for transaction in (first, last)]
         items = {item["k"]["B"]: item for item in await self._query("log", keys[0], keys[1], last - first + 1)}
         commits: list[Commit] = []
         for transaction in range(first, last + 1):
-            item = items.get(log_item_key(transaction)["k"]["B"])
-            stored_transaction = transaction_number(revision_of(item))
+            item = items.get(batch.log_item_key(transaction)["k"]["B"])
+            stored_transaction = batch.transaction_number(batch.revision_of(item))
             if stored_transaction > transaction:
                 raise CompactedError(f"transaction {transaction} is no longer kept")
             if item is None or stored_transaction < transaction:
                 return commits, transaction - 1
-            commits += decode_log_item(item)
+            commits += batch.decode_log_item(item)
         return commits, last
 
     async def transact(self, attempt: TransactionAttempt) -> None:
@@ -125,9 +114,9 @@ class DynamoDbTable:
     async def was_written(self, attempt: TransactionAttempt) -> bool | None:
         """Return whether DynamoDB carried out a transaction, or None if the log doesn't show that (yet). The head must
         have moved past the revision that the transaction expected. Raises StoreUnavailableError."""
-        response = await self._read("get_item", Key=log_item_key(attempt.number), ConsistentRead=True)
+        response = await self._read("get_item", Key=batch.log_item_key(attempt.number), ConsistentRead=True)
         item = response.get("Item")
-        if item is None or transaction_number(revision_of(item)) != attempt.number:
+        if item is None or batch.transaction_number(batch.revision_of(item)) != attempt.number:
             return None
         return item["i"]["S"] == attempt.token
 
@@ -217,7 +206,11 @@ class DynamoDbTable:
 
     async def _create_head(self) -> None:
         """Write the head in a transaction, which fails now if the service does not support transactions."""
-        put = {"TableName": self.address.table, "Item": head_item(0), "ConditionExpression": "attribute_not_exists(r)"}
+        put = {
+            "TableName": self.address.table,
+            "Item": batch.head_item(0),
+            "ConditionExpression": "attribute_not_exists(r)",
+        }
         with _suppress_code("TransactionCanceledException"):  # another server was first
             await self._client.call("transact_write_items", TransactItems=[{"Put": put}])
 
@@ -232,4 +225,4 @@ def _suppress_code(code: str) -> Generator[None]:
 
 
 def _to_entry(item: Item) -> StoreEntry:
-    return StoreEntry(item["k"]["B"][1:].decode(), item["v"]["B"], revision_of(item))
+    return StoreEntry(item["k"]["B"][1:].decode(), item["v"]["B"], batch.revision_of(item))

@@ -13,12 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from copy import copy
 from typing import Final
 
-from dkronpy.storage.store.connections import (
-    COMMIT_TIMEOUT_FACTOR,
-    SLOW_TRANSACTION_SECONDS,
-    CallFailureKind,
-    WriteTurns,
-)
+from dkronpy.storage.store import connections
 from dkronpy.storage.store.contract import OutcomeUnknownError, StoreError, StoreUnavailableError, is_lease_renewal
 from dkronpy.storage.store.dynamodb.batch import CommitBatch, Item, TransactionAttempt, WaitingCommit
 from dkronpy.storage.store.dynamodb.client import DynamoDbError
@@ -47,7 +42,7 @@ class TransactionQueue:
         self._timeout = seconds
         self._on_written = on_written
         self._waiting: deque[WaitingCommit] = deque()
-        self._turns = WriteTurns()
+        self._turns = connections.WriteTurns()
         self._working: asyncio.Task[None] | None = None
         self._newest: int | None = None
         """The table's newest revision, as far as this process knows; None after a failure."""
@@ -109,7 +104,7 @@ class TransactionQueue:
         seconds = self._timeout + min(round(self._turns.last_duration_seconds, 1), self._timeout)
         self._last_failure = f"no answer within {seconds:g} s"
         clock = asyncio.get_running_loop().time
-        deadline = clock() + COMMIT_TIMEOUT_FACTOR * self._timeout
+        deadline = clock() + connections.COMMIT_TIMEOUT_FACTOR * self._timeout
         try:
             async with asyncio.timeout(seconds) as limit:
                 while batch.commits:
@@ -152,12 +147,12 @@ class TransactionQueue:
                 done = await self._transact(attempt)
             except DynamoDbError as failed:
                 self._last_failure = str(failed)
-                if was_unwritten and failed.failure is not CallFailureKind.UNKNOWN:
+                if was_unwritten and failed.failure is not connections.CallFailureKind.UNKNOWN:
                     attempt.may_be_written = False
                 if failed.cancelled:
                     if not attempt.may_be_written:
                         return failed.reasons
-                elif failed.failure is CallFailureKind.REJECTED:
+                elif failed.failure is connections.CallFailureKind.REJECTED:
                     raise StoreUnavailableError(self._last_failure) from failed
             else:
                 attempt.may_be_written = False
@@ -186,7 +181,7 @@ class TransactionQueue:
 
     async def _wait_until_superseded(self, attempt: TransactionAttempt) -> None:
         """Return when a slow transaction has been superseded and this server may try again."""
-        await asyncio.sleep(SLOW_TRANSACTION_SECONDS / 2)
+        await asyncio.sleep(connections.SLOW_TRANSACTION_SECONDS / 2)
         while await self._look_up_outcome(attempt) is not False:  # noqa: ASYNC110
             await asyncio.sleep(_SUPERSEDED_POLL_SECONDS)
         if not self._turns.is_leader:

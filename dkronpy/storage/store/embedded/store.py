@@ -21,21 +21,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from dkronpy.storage.store.contract import (
-    Guard,
-    Operation,
-    OutcomeUnknownError,
-    Page,
-    Put,
-    Store,
-    StoreConflictError,
-    StoreEntry,
-    StoreError,
-    StoreEvent,
-    StoreOptions,
-    StoreUnavailableError,
-    check_size,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Guard, Operation, Page, Put, Store, StoreEntry, StoreEvent, StoreOptions
 from dkronpy.storage.store.embedded.file import is_full, is_low_on_space, open_file, result_code, to_store_error
 from dkronpy.storage.store.watches import ChangeFeed
 
@@ -104,12 +91,12 @@ class SqliteStore(Store):
         return self._require_open().feed.watch(prefix, revision)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        check_size(guards, operations, self.max_parts)
+        contract.check_size(guards, operations, self.max_parts)
         return await self._require_open().writer.submit(guards, operations)
 
     def _require_open(self) -> _OpenFile:
         if self._opened is None:
-            raise StoreUnavailableError(f"the store {self._path} is not open")
+            raise contract.StoreUnavailableError(f"the store {self._path} is not open")
         return self._opened
 
     @contextmanager
@@ -141,7 +128,7 @@ class _QueuedCommit:
     guards: Sequence[Guard]
     operations: Sequence[Operation]
     future: asyncio.Future[int]
-    outcome: int | StoreError = 0
+    outcome: int | contract.StoreError = 0
 
 
 class _WriterThread(threading.Thread):
@@ -206,7 +193,7 @@ class _WriterThread(threading.Thread):
         for commit in batch:
             if commit.future.done():  # the caller was cancelled
                 continue
-            if isinstance(commit.outcome, StoreError):
+            if isinstance(commit.outcome, contract.StoreError):
                 commit.future.set_exception(commit.outcome)
             else:
                 commit.future.set_result(commit.outcome)
@@ -227,7 +214,7 @@ class _WriterThread(threading.Thread):
                 # The checkpoint has freed the write-ahead log's space, which may be enough.
                 return self._write(batch, may_retry=False)
             if unknown and not rolled_back:
-                outcome = OutcomeUnknownError(f"whether {self._path} was written is unknown: {error}")
+                outcome = contract.OutcomeUnknownError(f"whether {self._path} was written is unknown: {error}")
             else:
                 outcome = to_store_error(error, self._path)
             for commit in batch:
@@ -273,7 +260,7 @@ class _WriterThread(threading.Thread):
         for commit in batch:
             failed_keys = [guard.key for guard in commit.guards if revisions.get(guard.key, 0) != guard.revision]
             if failed_keys:
-                commit.outcome = StoreConflictError(failed_keys[0])
+                commit.outcome = contract.StoreConflictError(failed_keys[0])
                 continue
             changes = [op for op in commit.operations if isinstance(op, Put) or revisions.get(op.key, 0)]
             if changes:

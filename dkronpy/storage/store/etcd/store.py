@@ -14,27 +14,9 @@ from typing import TypeVar
 
 from aetcd import rpc
 
+from dkronpy.storage.store import contract
 from dkronpy.storage.store.connections import CallFailureKind, CommitTasks, WatchRetry
-from dkronpy.storage.store.contract import (
-    MAX_COMMIT_PARTS,
-    CommitTooLargeError,
-    CompactedError,
-    Guard,
-    Operation,
-    OutcomeUnknownError,
-    Page,
-    Put,
-    Store,
-    StoreAccess,
-    StoreConflictError,
-    StoreEntry,
-    StoreError,
-    StoreEvent,
-    StoreFullError,
-    StoreOptions,
-    StoreUnavailableError,
-    check_size,
-)
+from dkronpy.storage.store.contract import Guard, Operation, Page, Put, StoreEntry, StoreEvent
 from dkronpy.storage.store.etcd.endpoints import (
     TOO_MANY_OPERATIONS_TEXT,
     EtcdConnection,
@@ -61,7 +43,7 @@ REVISION_CHECK_TIMEOUT_SECONDS = 2.0
 class EtcdStore(SharedStore[EtcdEndpoints]):
     """The endpoints are etcd members: `host:port`, `https://host:port`, or `unix:/path`, which never uses TLS."""
 
-    def __init__(self, access: StoreAccess) -> None:
+    def __init__(self, access: contract.StoreAccess) -> None:
         super().__init__(access)
         self._addresses, self._tls = parse_etcd_endpoints(access)
         if access.password and not access.user:
@@ -78,7 +60,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         if (version := await connection.fetch_version()) and version < MIN_VERSION:
             actual, needed = (".".join(map(str, numbers)) for numbers in (version, MIN_VERSION))
             message = f"etcd at {connection.endpoint} is version {actual}: {needed} or later is needed"
-            raise StoreUnavailableError(message)
+            raise contract.StoreUnavailableError(message)
         if await connection.accepts_operations(MAX_TRANSACTION_OPERATIONS):
             self.max_parts = MAX_TRANSACTION_OPERATIONS
         cleanup.push_async_callback(self._finish_watches)
@@ -101,13 +83,13 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         endpoints = self._require_open()
 
         async def read(first: int) -> Sequence[StoreEntry | None]:
-            part = keys[first : first + MAX_COMMIT_PARTS]
+            part = keys[first : first + contract.MAX_COMMIT_PARTS]
             request = rpc.TxnRequest(success=[{"request_range": {"key": key.encode()}} for key in part])
             response = await self._read(endpoints, lambda connection: connection.transact(request))
             values = [result.response_range.kvs for result in response.responses]
             return [_to_entry(kvs[0]) if kvs else None for kvs in values]
 
-        parts = await asyncio.gather(*map(read, range(0, len(keys), MAX_COMMIT_PARTS)))
+        parts = await asyncio.gather(*map(read, range(0, len(keys), contract.MAX_COMMIT_PARTS)))
         return [entry for part in parts for entry in part]
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
@@ -117,7 +99,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         return Page(tuple(map(_to_entry, response.kvs)), response.header.revision, response.more)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        check_size(guards, operations, self.max_parts)
+        contract.check_size(guards, operations, self.max_parts)
         request = _build_transaction(guards, operations)
         return await self._commits.run(self._transact(self._require_open(), guards, operations, request))
 
@@ -134,7 +116,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
                             retry.reset()
                             if events:
                                 yield events
-                except StoreUnavailableError as error:
+                except contract.StoreUnavailableError as error:
                     await retry.wait_after(error)
         finally:
             self._watches.discard(watch)
@@ -162,7 +144,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
             else:
                 self._newest_revision = max(self._newest_revision, response.header.revision)
                 return response
-        raise StoreUnavailableError(f"etcd did not answer a read: {reason}")
+        raise contract.StoreUnavailableError(f"etcd did not answer a read: {reason}")
 
     async def _transact(
         self,
@@ -179,7 +161,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
                 response = await connection.commit(request)
             except rpc.AioRpcError as error:
                 reason = describe_error(error)
-                if TOO_MANY_OPERATIONS_TEXT in reason and len(guards) + len(operations) > MAX_COMMIT_PARTS:
+                if TOO_MANY_OPERATIONS_TEXT in reason and len(guards) + len(operations) > contract.MAX_COMMIT_PARTS:
                     raise self._lower_size_limit(connection) from error
                 match classify_error(error):
                     case CallFailureKind.REJECTED:
@@ -190,24 +172,24 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
                         endpoints.fail_over(connection, reason)
                     case CallFailureKind.UNKNOWN:
                         endpoints.fail_over(connection, reason)
-                        raise OutcomeUnknownError(f"etcd did not answer a commit: {reason}") from error
+                        raise contract.OutcomeUnknownError(f"etcd did not answer a commit: {reason}") from error
             else:
                 return self._handle_commit_response(guards, operations, response)
-        raise StoreUnavailableError(f"etcd rejected a commit: {reason}")
+        raise contract.StoreUnavailableError(f"etcd rejected a commit: {reason}")
 
-    def _lower_size_limit(self, connection: EtcdConnection) -> CommitTooLargeError:
+    def _lower_size_limit(self, connection: EtcdConnection) -> contract.CommitTooLargeError:
         """Lower the size limit of commits, because this member accepts less than the member that was tested when the
         store opened. Return the error for the commit that the member has rejected."""
-        if self.max_parts > MAX_COMMIT_PARTS:
-            self.max_parts = MAX_COMMIT_PARTS
+        if self.max_parts > contract.MAX_COMMIT_PARTS:
+            self.max_parts = contract.MAX_COMMIT_PARTS
             log.warning(
                 "etcd at %s takes only small transactions, which slows this server down: start each member with "
                 "--max-txn-ops=%d or more, then restart this server",
                 connection.endpoint,
                 MAX_TRANSACTION_OPERATIONS,
             )
-        message = f"etcd at {connection.endpoint} takes at most {MAX_COMMIT_PARTS} guards and operations"
-        return CommitTooLargeError(message)
+        message = f"etcd at {connection.endpoint} takes at most {contract.MAX_COMMIT_PARTS} guards and operations"
+        return contract.CommitTooLargeError(message)
 
     def _handle_commit_response(
         self, guards: Sequence[Guard], operations: Sequence[Operation], response: rpc.TxnResponse
@@ -219,7 +201,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
             values = [result.response_range.kvs for result in response.responses]
             revisions = [kvs[0].mod_revision if kvs else 0 for kvs in values]
             failed = [guard for guard, actual in zip(guards, revisions, strict=True) if guard.revision != actual]
-            raise StoreConflictError(failed[0].key)
+            raise contract.StoreConflictError(failed[0].key)
         for watch in self._watches:
             if any(
                 operation.key.startswith(watch.prefix)
@@ -229,22 +211,26 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
                 watch.require(revision)
         return revision
 
-    async def _no_space_error(self, endpoints: EtcdEndpoints, operations: Sequence[Operation], seen: int) -> StoreError:
+    async def _no_space_error(
+        self, endpoints: EtcdEndpoints, operations: Sequence[Operation], seen: int
+    ) -> contract.StoreError:
         """Return the error for a commit that etcd answered with "no space". etcd checks its quota before and after it
         writes, so it may have written the commit. In that case a key that was put has a revision above `seen`."""
         put = next((operation.key for operation in operations if isinstance(operation, Put)), None)
         if put is not None:
             try:
                 response = await self._read_range(endpoints, rpc.RangeRequest(key=put.encode(), keys_only=True))
-            except StoreUnavailableError as error:
-                return OutcomeUnknownError(f"etcd is full, and it is unknown whether it wrote a commit: {error}")
+            except contract.StoreUnavailableError as error:
+                return contract.OutcomeUnknownError(
+                    f"etcd is full, and it is unknown whether it wrote a commit: {error}"
+                )
             if response.kvs and response.kvs[0].mod_revision > seen:
-                return OutcomeUnknownError("etcd is full; it may have written this commit before")
+                return contract.OutcomeUnknownError("etcd is full; it may have written this commit before")
         fix = "compact and defragment it or raise --quota-backend-bytes, then disarm its alarm"
-        return StoreFullError(f"etcd's space is used up: {fix}")
+        return contract.StoreFullError(f"etcd's space is used up: {fix}")
 
 
-def create(options: StoreOptions) -> Store:
+def create(options: contract.StoreOptions) -> contract.Store:
     return EtcdStore(options.access)
 
 
@@ -288,17 +274,17 @@ async def _stream_changes(
             expected_event = watch.last if watch.last and watch.last.revision == watch.position else None
             while response is not None:
                 if response.compact_revision:
-                    raise CompactedError(f"changes after revision {watch.position} are no longer kept")
+                    raise contract.CompactedError(f"changes after revision {watch.position} are no longer kept")
                 if response.canceled:
                     endpoints.fail_over(connection, f"it ended a watch: {response.cancel_reason}")
-                    raise StoreUnavailableError(f"etcd ended a watch: {response.cancel_reason}")
+                    raise contract.StoreUnavailableError(f"etcd ended a watch: {response.cancel_reason}")
                 if response.created and response.header.revision < watch.position:
                     await _check_not_restored(connection, watch.position)
                 events = list(map(_to_event, response.events))
                 if events and expected_event is not None:
                     if expected_event not in events:
                         reason = f"it has a different revision {watch.position}"
-                        raise CompactedError(f"etcd was restored from a backup: {reason}")
+                        raise contract.CompactedError(f"etcd was restored from a backup: {reason}")
                     expected_event = None
                 events = [event for event in events if event.revision > watch.position]
                 if events:
@@ -309,14 +295,14 @@ async def _stream_changes(
                 yield events
                 response = await anext(aiter(call), None)
         endpoints.fail_over(connection, "it ended a watch")
-        raise StoreUnavailableError("etcd ended a watch")
+        raise contract.StoreUnavailableError("etcd ended a watch")
     except TimeoutError:
         reason = f"it did not start a watch within {seconds:g} s"
         endpoints.fail_over(connection, reason)
-        raise StoreUnavailableError(f"etcd at {connection.endpoint} can't be used: {reason}") from None
+        raise contract.StoreUnavailableError(f"etcd at {connection.endpoint} can't be used: {reason}") from None
     except rpc.AioRpcError as error:
         endpoints.fail_over(connection, describe_error(error))
-        raise StoreUnavailableError(describe_error(error)) from error
+        raise contract.StoreUnavailableError(describe_error(error)) from error
     finally:
         connection.watches.discard(call)
         call.cancel()
@@ -339,7 +325,7 @@ async def _check_not_restored(connection: EtcdConnection, position: int) -> None
     """Raise CompactedError if the whole cluster is behind `position`. A single member may just lag."""
     response = await connection.probe(REVISION_CHECK_TIMEOUT_SECONDS)
     if response.header.revision < position:
-        raise CompactedError(f"etcd was restored from a backup: revision {position} is gone")
+        raise contract.CompactedError(f"etcd was restored from a backup: revision {position} is gone")
 
 
 def _build_transaction(guards: Sequence[Guard], operations: Sequence[Operation]) -> rpc.TxnRequest:

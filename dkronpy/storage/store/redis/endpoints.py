@@ -15,14 +15,8 @@ from typing import Any, Final
 from redis.asyncio.connection import Connection, SSLConnection
 from redis.exceptions import AuthenticationError, BusyLoadingError, RedisError, ResponseError
 
-from dkronpy.storage.store.connections import (
-    CallFailureKind,
-    Failover,
-    connect_timeout,
-    create_tls_context,
-    find_failing_endpoints,
-    parse_endpoint,
-)
+from dkronpy.storage.store import connections
+from dkronpy.storage.store.connections import CallFailureKind, Failover
 from dkronpy.storage.store.contract import OutcomeUnknownError, StoreAccess, StoreError, StoreUnavailableError
 from dkronpy.storage.store.redis.data import COMMIT_SCRIPT, PAGE_SCRIPT, STATE_KEY, Command
 from dkronpy.util.net.hosts import join_host_port, split_host_port
@@ -198,7 +192,7 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
         self._tls: ssl.SSLContext | None = None
         """The TLS context for new connections."""
         self._timeout = access.timeout
-        self._connect_timeout = connect_timeout(access.timeout, len(endpoints))
+        self._connect_timeout = connections.connect_timeout(access.timeout, len(endpoints))
         self._pipelines: set[RedisPipeline] = set()
         """Connections that may still be open."""
 
@@ -231,7 +225,7 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
     async def _reload_tls(self) -> None:
         """Read the TLS files again. Raises StoreUnavailableError for a file that can't be used."""
         if self._uses_tls:
-            self._tls = await asyncio.to_thread(create_tls_context, "redis", self._access)
+            self._tls = await asyncio.to_thread(connections.create_tls_context, "redis", self._access)
 
     async def _connect_to(self, endpoint: RedisEndpoint) -> RedisPipeline:
         """Call `_connect_and_check`, and translate its errors into StoreUnavailableError."""
@@ -295,7 +289,7 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
     async def failing_members(self) -> dict[str, str]:
         """Implement `Store.failing_members` for the endpoints in the settings and the machines that Sentinels know."""
         await self._reload_tls()
-        faults = await find_failing_endpoints(self._endpoints, self._diagnose)
+        faults = await connections.find_failing_endpoints(self._endpoints, self._diagnose)
         sentinel = next((each for each in self._endpoints if each.master and str(each) not in faults), None)
         if sentinel is None:
             return faults
@@ -386,7 +380,7 @@ def parse_redis_endpoint(text: str) -> RedisEndpoint:
         raise ValueError(f"{invalid}: write host:port, rediss://host:port for TLS, or sentinel://host:port/master")
     if sentinel and not master:
         raise ValueError(f"{invalid}: add the master's name, as in {text.rstrip('/')}/mymaster")
-    endpoint, _ = parse_endpoint(address, "redis", SENTINEL_PORT if sentinel else DEFAULT_PORT)
+    endpoint, _ = connections.parse_endpoint(address, "redis", SENTINEL_PORT if sentinel else DEFAULT_PORT)
     return RedisEndpoint(*split_host_port(endpoint), scheme == "rediss", master)
 
 

@@ -13,35 +13,11 @@ from typing import Any
 
 from redis import RedisError as RedisError  # fails here if the package is missing
 
+from dkronpy.storage.store import contract
 from dkronpy.storage.store.connections import CallFailureKind, CommitTasks
-from dkronpy.storage.store.contract import (
-    CompactedError,
-    Guard,
-    Operation,
-    OutcomeUnknownError,
-    Page,
-    Store,
-    StoreAccess,
-    StoreConflictError,
-    StoreEntry,
-    StoreFullError,
-    StoreOptions,
-    StoreUnavailableError,
-    check_size,
-)
-from dkronpy.storage.store.redis.data import (
-    CHANGES_KEY,
-    COMMIT_SCRIPT,
-    ENTRIES_KEY,
-    PAGE_SCRIPT,
-    STATE_KEY,
-    Command,
-    commit_arguments,
-    decode_entry,
-    decode_page,
-    decode_stream_entry,
-    page_arguments,
-)
+from dkronpy.storage.store.contract import Guard, Operation, Page, Store, StoreAccess, StoreEntry, StoreOptions
+from dkronpy.storage.store.redis import data
+from dkronpy.storage.store.redis.data import Command
 from dkronpy.storage.store.redis.endpoints import (
     CommandRejectedError,
     RedisEndpoints,
@@ -55,7 +31,7 @@ from dkronpy.storage.store.watches import Commit, Watches
 
 log = logging.getLogger(__name__)
 
-_GET_REVISION_COMMAND: Command = ["HGET", STATE_KEY, "revision"]
+_GET_REVISION_COMMAND: Command = ["HGET", data.STATE_KEY, "revision"]
 _STREAM_ENTRIES_PER_READ = 64
 
 
@@ -86,17 +62,17 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
         return reader
 
     async def get(self, key: str) -> StoreEntry | None:
-        stored = await self._require_open().read(["HGET", ENTRIES_KEY, key.encode()])
-        return None if stored is None else decode_entry(key, stored)
+        stored = await self._require_open().read(["HGET", data.ENTRIES_KEY, key.encode()])
+        return None if stored is None else data.decode_entry(key, stored)
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
-        command = script_call(PAGE_SCRIPT, page_arguments(prefix, after, limit))
+        command = script_call(data.PAGE_SCRIPT, data.page_arguments(prefix, after, limit))
         revision, more, packed = await self._require_open().read(command)
-        return Page(decode_page(packed), int(revision), bool(more))
+        return Page(data.decode_page(packed), int(revision), bool(more))
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        check_size(guards, operations, self.max_parts)
-        command = script_call(COMMIT_SCRIPT, commit_arguments(guards, operations))
+        contract.check_size(guards, operations, self.max_parts)
+        command = script_call(data.COMMIT_SCRIPT, data.commit_arguments(guards, operations))
         return await self._commits.run(self._transact(self._require_open().endpoints, guards, command))
 
     async def failing_members(self) -> dict[str, str]:
@@ -108,7 +84,7 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
             pipeline = await endpoints.connection()
             try:
                 revision: int = await pipeline.call(*command, seconds=self._access.timeout)
-            except OutcomeUnknownError as error:
+            except contract.OutcomeUnknownError as error:
                 endpoints.fail_over(pipeline, str(error))
                 raise
             except CommandRejectedError as error:
@@ -117,15 +93,15 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
                     break
                 if error.failure is CallFailureKind.FULL:
                     fix = "raise maxmemory, or free space on its disk"
-                    raise StoreFullError(f"redis has no room: {fix} ({reason})") from error
+                    raise contract.StoreFullError(f"redis has no room: {fix} ({reason})") from error
                 endpoints.fail_over(pipeline, reason)
             else:
                 if revision < 0:
                     # The script returns -n if guard n, counted from 1, does not hold.
-                    raise StoreConflictError(guards[-revision - 1].key)
+                    raise contract.StoreConflictError(guards[-revision - 1].key)
                 self._written_revision = max(self._written_revision, revision)
                 return revision
-        raise StoreUnavailableError(f"redis rejected a commit: {reason}")
+        raise contract.StoreUnavailableError(f"redis rejected a commit: {reason}")
 
 
 def create(options: StoreOptions) -> Store:
@@ -146,19 +122,21 @@ class _RedisReader:
             pipeline = await self.endpoints.connection()
             try:
                 return await pipeline.call(*command, seconds=self._timeout)
-            except OutcomeUnknownError as error:
+            except contract.OutcomeUnknownError as error:
                 reason = str(error)
             except CommandRejectedError as error:
                 reason = str(error)
                 if error.failure is not CallFailureKind.RETRY:
                     break
             self.endpoints.fail_over(pipeline, reason)
-        raise StoreUnavailableError(f"redis did not answer a read: {reason}")
+        raise contract.StoreUnavailableError(f"redis did not answer a read: {reason}")
 
     async def read_after(self, revision: int) -> Sequence[Commit]:
         # The revision is read first. Otherwise a commit between the two reads would look like a gap in the stream.
         newest = await self.read(_GET_REVISION_COMMAND)
-        entries = await self.read(["XRANGE", CHANGES_KEY, f"({revision}-0", "+", "COUNT", _STREAM_ENTRIES_PER_READ])
+        entries = await self.read(
+            ["XRANGE", data.CHANGES_KEY, f"({revision}-0", "+", "COUNT", _STREAM_ENTRIES_PER_READ]
+        )
         if not entries and int(newest or 0) != revision:
             raise _gap_error(revision)
         return _decode_consecutive(entries, revision)
@@ -170,15 +148,15 @@ class _RedisReader:
             if int(await pipeline.call(*_GET_REVISION_COMMAND, seconds=self._timeout) or 0) < revision:
                 raise _gap_error(revision)
             block_ms = max(1, int(self._timeout * 1000))
-            command = ("XREAD", "COUNT", _STREAM_ENTRIES_PER_READ, "BLOCK", block_ms, "STREAMS", CHANGES_KEY)
+            command = ("XREAD", "COUNT", _STREAM_ENTRIES_PER_READ, "BLOCK", block_ms, "STREAMS", data.CHANGES_KEY)
             while True:
                 entries = await pipeline.call(*command, f"{revision}-0", seconds=2 * self._timeout)
                 commits = _decode_consecutive(entries[0][1], revision) if entries else []
                 if commits:
                     revision = commits[-1][0].revision
                 yield commits
-        except (CommandRejectedError, OutcomeUnknownError) as error:
-            raise StoreUnavailableError(f"redis did not return its changes: {error}") from error
+        except (CommandRejectedError, contract.OutcomeUnknownError) as error:
+            raise contract.StoreUnavailableError(f"redis did not return its changes: {error}") from error
         finally:
             await pipeline.close()
 
@@ -187,7 +165,7 @@ def _decode_consecutive(entries: Sequence[Any], revision: int) -> list[Commit]:
     """Return the commits in these stream entries. Raises CompactedError unless they follow `revision` without a gap."""
     commits: list[Commit] = []
     for stream_entry in entries:
-        before, events = decode_stream_entry(stream_entry)
+        before, events = data.decode_stream_entry(stream_entry)
         if before != revision:
             raise _gap_error(revision)
         commits.append(events)
@@ -195,8 +173,10 @@ def _decode_consecutive(entries: Sequence[Any], revision: int) -> list[Commit]:
     return commits
 
 
-def _gap_error(revision: int) -> CompactedError:
-    return CompactedError(f"changes after revision {revision} are no longer kept, or redis has lost that revision")
+def _gap_error(revision: int) -> contract.CompactedError:
+    return contract.CompactedError(
+        f"changes after revision {revision} are no longer kept, or redis has lost that revision"
+    )
 
 
 async def _warn_if_not_durable(pipeline: RedisPipeline, timeout: float) -> None:
@@ -209,8 +189,8 @@ async def _warn_if_not_durable(pipeline: RedisPipeline, timeout: float) -> None:
         _, policy = await pipeline.call("CONFIG GET", "appendfsync", seconds=timeout)
     except CommandRejectedError as error:
         log.debug("redis at %s does not report how it keeps its data: %s", pipeline.endpoint, error)
-    except OutcomeUnknownError as error:
-        raise StoreUnavailableError(str(error)) from error
+    except contract.OutcomeUnknownError as error:
+        raise contract.StoreUnavailableError(str(error)) from error
     else:
         if policy != b"always":
             risk = "may lose the last second if its machine fails"

@@ -17,22 +17,8 @@ from kazoo.security import ACL
 
 from dkronpy.storage.store.contract import CompactedError, Page, StoreEntry, StoreUnavailableError
 from dkronpy.storage.store.watches import Commit
+from dkronpy.storage.store.zookeeper import tree
 from dkronpy.storage.store.zookeeper.session import ZooKeeperSession
-from dkronpy.storage.store.zookeeper.tree import (
-    LOG_PATH,
-    MAX_LOG_NODES,
-    QUORUM_BARRIER,
-    ROOT_PATH,
-    SHARD_PATHS,
-    KeyIndex,
-    LogBatch,
-    build_empty_store,
-    decode_batch,
-    decode_node,
-    key_from_node_name,
-    key_path,
-    log_path,
-)
 
 log = logging.getLogger(__name__)
 
@@ -46,12 +32,12 @@ class ZooKeeperReplica:
     `on_applied` is called with the first revision and the contents of each new batch."""
 
     def __init__(
-        self, session: ZooKeeperSession, acl: Sequence[ACL], on_applied: Callable[[int, LogBatch], None]
+        self, session: ZooKeeperSession, acl: Sequence[ACL], on_applied: Callable[[int, tree.LogBatch], None]
     ) -> None:
         self._session = session
         self._acl = acl
         self._on_applied = on_applied
-        self._index: KeyIndex | None = None
+        self._index: tree.KeyIndex | None = None
         self._updating: asyncio.Task[None] | None = None
         self._next_update: asyncio.Task[None] | None = None
         self._prefetch: asyncio.Task[None] | None = None
@@ -65,14 +51,14 @@ class ZooKeeperReplica:
     async def open(self) -> None:
         """Read the store, or create it if there is none. Raises StoreUnavailableError."""
         for _ in range(3):
-            root_node, log_node = await self._session.read([ROOT_PATH, LOG_PATH])
+            root_node, log_node = await self._session.read([tree.ROOT_PATH, tree.LOG_PATH])
             if log_node is not None:
                 await self.catch_up()
                 return
-            failed = await self._session.commit(build_empty_store(self._acl, root=root_node is None))
+            failed = await self._session.commit(tree.build_empty_store(self._acl, root=root_node is None))
             if failed is not None and not isinstance(failed[1], exceptions.NodeExistsError):
-                raise StoreUnavailableError(f"can't create {ROOT_PATH} in ZooKeeper: {type(failed[1]).__name__}")
-        raise StoreUnavailableError(f"{ROOT_PATH} in ZooKeeper is incomplete: delete it, then restore a backup")
+                raise StoreUnavailableError(f"can't create {tree.ROOT_PATH} in ZooKeeper: {type(failed[1]).__name__}")
+        raise StoreUnavailableError(f"{tree.ROOT_PATH} in ZooKeeper is incomplete: delete it, then restore a backup")
 
     async def close(self) -> None:
         """Stop the updates under way."""
@@ -81,7 +67,7 @@ class ZooKeeperReplica:
             update.cancel()
         await asyncio.gather(*updates, return_exceptions=True)
 
-    async def get_index(self) -> KeyIndex:
+    async def get_index(self) -> tree.KeyIndex:
         """Return the index. It may be out of date: `catch_up` updates it."""
         if self._index is None:
             await self.catch_up()
@@ -101,9 +87,9 @@ class ZooKeeperReplica:
     async def load_revisions(self, keys: Sequence[str]) -> None:
         """Read the revisions of keys that the index does not know."""
         index = await self.get_index()
-        for key, data in zip(keys, await self._session.read(list(map(key_path, keys))), strict=True):
+        for key, data in zip(keys, await self._session.read(list(map(tree.key_path, keys))), strict=True):
             if data is not None:
-                index.record_revision(key, decode_node(data)[0])
+                index.record_revision(key, tree.decode_node(data)[0])
         await self.update()  # some revisions may be newer than the index
 
     def advance(self, first: int, data: bytes) -> None:
@@ -113,14 +99,14 @@ class ZooKeeperReplica:
 
     def invalidate_index(self, reason: str) -> StoreUnavailableError:
         """Drop the index because it differs from ZooKeeper, and return the error to raise."""
-        log.error("%s in ZooKeeper differs from its log, reading all of it again: %s", ROOT_PATH, reason)
+        log.error("%s in ZooKeeper differs from its log, reading all of it again: %s", tree.ROOT_PATH, reason)
         self._index = None
-        return StoreUnavailableError(f"something else has changed {ROOT_PATH} in ZooKeeper: {reason}")
+        return StoreUnavailableError(f"something else has changed {tree.ROOT_PATH} in ZooKeeper: {reason}")
 
     async def get(self, key: str) -> StoreEntry | None:
         """Implement `Store.get`."""
         await self.catch_up()
-        [data] = await self._session.read([key_path(key)])
+        [data] = await self._session.read([tree.key_path(key)])
         if data is None:
             return None
         entry = _to_entry(key, data)
@@ -140,7 +126,7 @@ class ZooKeeperReplica:
                 missing = [key for key in keys if key not in entries]
                 if not missing:
                     return Page(tuple(entries[key] for key in keys), index.position, more)
-                for key, data in zip(missing, await self._session.read(list(map(key_path, missing))), strict=True):
+                for key, data in zip(missing, await self._session.read(list(map(tree.key_path, missing))), strict=True):
                     if data is not None:
                         entries[key] = _to_entry(key, data)
                         index.record_revision(key, entries[key].revision)
@@ -163,7 +149,7 @@ class ZooKeeperReplica:
         batches = await self._read_batches(revision, _BATCHES_PER_WATCH_READ)
         if not batches or batches[0][0] > revision + 1:
             raise CompactedError(f"changes after revision {revision} are no longer kept")
-        events = [commit for first, data in batches for commit in decode_batch(data).events(first)]
+        events = [commit for first, data in batches for commit in tree.decode_batch(data).events(first)]
         return [commit for commit in events if commit and commit[0].revision > revision]
 
     async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit]]:
@@ -205,8 +191,11 @@ class ZooKeeperReplica:
                 await self._load()
             index = self._index
             # The order matters: if the newest batch exists after its successor did not, it was the newest.
-            requests = zk.Exists(log_path(index.next_revision), self._watcher), zk.Exists(log_path(index.tail), None)
-            barrier = [QUORUM_BARRIER] if linearizable and count == 0 else []
+            requests = (
+                zk.Exists(tree.log_path(index.next_revision), self._watcher),
+                zk.Exists(tree.log_path(index.tail), None),
+            )
+            barrier = [tree.QUORUM_BARRIER] if linearizable and count == 0 else []
             *_, successor, tail = await self._session.request(*barrier, *requests)
             if successor is not None and count < _MAX_SINGLE_BATCH_READS:
                 await self.apply_next_batch()
@@ -226,7 +215,7 @@ class ZooKeeperReplica:
     async def apply_next_batch(self) -> None:
         """Apply the next batch, if there is one."""
         first = (await self.get_index()).next_revision
-        [data] = await self._session.read([log_path(first)])
+        [data] = await self._session.read([tree.log_path(first)])
         if data is not None:
             self.advance(first, data)
 
@@ -247,25 +236,25 @@ class ZooKeeperReplica:
     async def _load(self) -> None:
         """Read all keys without their values. The log has the changes made in the meantime."""
         batches = await self._read_batches(0)
-        folders = await self._session.list_children(*SHARD_PATHS)
+        folders = await self._session.list_children(*tree.SHARD_PATHS)
         if self._index is not None or not batches:  # another task has loaded it, or all batches were trimmed meanwhile
             return
-        self._index = index = KeyIndex()
+        self._index = index = tree.KeyIndex()
         for first, data in batches:
             batch = index.apply(first, data)
             if first > self._last_applied > 0:
                 self._publish(first, batch)
         self._last_applied = index.tail
-        index.fill(key_from_node_name(name) for names in folders for name in names)
+        index.fill(tree.key_from_node_name(name) for names in folders for name in names)
 
-    async def _read_batches(self, revision: int, limit: int = MAX_LOG_NODES) -> list[tuple[int, bytes]]:
+    async def _read_batches(self, revision: int, limit: int = tree.MAX_LOG_NODES) -> list[tuple[int, bytes]]:
         """Return the first revision and the data of the oldest consecutive batches with commits after `revision`."""
-        [names] = await self._session.list_children(LOG_PATH)
+        [names] = await self._session.list_children(tree.LOG_PATH)
         first_revisions = sorted(map(int, names))
         start = max(bisect_right(first_revisions, revision + 1) - 1, 0)
         first_revisions = first_revisions[start : start + limit]
         batches: list[tuple[int, bytes]] = []
-        nodes = await self._session.read(list(map(log_path, first_revisions)))
+        nodes = await self._session.read(list(map(tree.log_path, first_revisions)))
         for first, data in zip(first_revisions, nodes, strict=True):
             if data is None:  # it was trimmed, and all batches before it
                 batches.clear()
@@ -273,7 +262,7 @@ class ZooKeeperReplica:
                 batches.append((first, data))
         return batches
 
-    def _publish(self, first: int, batch: LogBatch) -> None:
+    def _publish(self, first: int, batch: tree.LogBatch) -> None:
         self._last_applied = first
         self._on_applied(first, batch)
         for commits in self._listeners.values():
@@ -282,5 +271,5 @@ class ZooKeeperReplica:
 
 
 def _to_entry(key: str, data: bytes) -> StoreEntry:
-    revision, value = decode_node(data)
+    revision, value = tree.decode_node(data)
     return StoreEntry(key, value, revision)

@@ -16,18 +16,9 @@ from typing import Final
 
 from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE
 
+from dkronpy.storage.store import contract
 from dkronpy.storage.store.connections import create_tls_context, find_failing_endpoints, parse_endpoints
-from dkronpy.storage.store.contract import (
-    CommitTooLargeError,
-    Guard,
-    Operation,
-    Page,
-    Store,
-    StoreAccess,
-    StoreEntry,
-    StoreOptions,
-    check_size,
-)
+from dkronpy.storage.store.contract import Guard, Operation, Page, Store, StoreAccess, StoreEntry, StoreOptions
 from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Watches
 from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
@@ -87,10 +78,10 @@ class ZooKeeperStore(ChangeLogStore[ZooKeeperWriter]):
         return await self._require_open().replica.read_page(prefix, after, limit)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        check_size(guards, operations)
+        contract.check_size(guards, operations)
         if (size := estimate_request_bytes(operations)) > MAX_REQUEST_BYTES:
             limit = f"ZooKeeper accepts at most {MAX_REQUEST_BYTES} bytes at once"
-            raise CommitTooLargeError(f"{limit}; this commit has {size} with its paths")
+            raise contract.CommitTooLargeError(f"{limit}; this commit has {size} with its paths")
         return await self._require_open().commit(guards, operations)
 
     async def failing_members(self) -> dict[str, str]:
