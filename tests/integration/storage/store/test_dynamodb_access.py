@@ -69,7 +69,7 @@ async def test_opens_when_the_first_answers_are_slow(dynamodb: DynamoDb) -> None
     async with Proxy(dynamodb.address) as proxy:
         proxy.hold_answers()
         asyncio.get_running_loop().call_later(1, proxy.release_answers)
-        store = connected(proxy.address, timeout=0.4, patience=60)
+        store = connected(proxy.address, timeout=0.4, resume_timeout=60)
         await store.open()
         await store.close()
 
