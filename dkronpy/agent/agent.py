@@ -12,30 +12,20 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
+from dataclasses import dataclass
 
 from aiohttp import ClientSession, web
 
 from dkronpy import __version__
-from dkronpy.agent import leaving
+from dkronpy.agent import leaving, startup
 from dkronpy.agent.diagnostics import NodeDiagnostics
 from dkronpy.agent.executors import ExecutorScanner
 from dkronpy.agent.features import FEATURES
-from dkronpy.agent.inherited_state import check_working_directory, reset_signals
-from dkronpy.agent.limits import read_limits
 from dkronpy.agent.listening import NodeCertificates, listen
 from dkronpy.agent.loop import AgentLoop
+from dkronpy.agent.server.context import ServerContext
 from dkronpy.agent.server.server import Server
-from dkronpy.agent.startup import (
-    add_tag_if_fits,
-    build_tags,
-    check_port,
-    create_private_directory,
-    create_statsd_sinks,
-    explain_write_errors,
-    join_cluster,
-    lock_data_directory,
-)
-from dkronpy.agent.status import NodeHealthMonitor, SystemdNotifier, log_node
+from dkronpy.agent.status import NodeHealthMonitor, SystemdNotifier, log_cluster, log_node
 from dkronpy.api.app import MAINTENANCE_KEY
 from dkronpy.api.base.context import ClusterKeyring, Services
 from dkronpy.api.cluster.monitoring import metrics_app
@@ -80,10 +70,8 @@ that starts the servers one after another would hang."""
 
 
 def run(loaded: LoadedSettings, *, reload: Callable[[], LoadedSettings], had_sighup: Callable[[], bool]) -> int:
-    """Run the node until TERM, INT or `leave` stops it. Return the exit code.
-
-    `reload` reads the configuration again, for HUP. `had_sighup` says whether a HUP came before the node could handle
-    it."""
+    """Run the node until TERM, INT or `leave` stops it, and return the exit code. `reload` reads the configuration
+    again, for HUP. `had_sighup` says whether a HUP came before the node could handle it."""
     settings = loaded.settings
     disable_inheritance()  # capabilities belong to a thread, so this must come before any other thread starts
     logs.configure(settings.log_level, settings.log_format, settings.node_name)
@@ -93,9 +81,9 @@ def run(loaded: LoadedSettings, *, reload: Callable[[], LoadedSettings], had_sig
     # The threads of the store and the history work in short steps between system calls. By default, each step could
     # wait 5 ms for the interpreter.
     sys.setswitchinterval(0.0005)
-    reset_signals()
+    startup.reset_signals()
     try:
-        check_working_directory(settings)
+        startup.check_working_directory(settings)
         with asyncio.Runner(loop_factory=AgentLoop) as runner:
             return runner.run(_run(settings, reload, had_sighup))
     except StartError as error:
@@ -110,28 +98,25 @@ async def _run(settings: Settings, reload: Callable[[], LoadedSettings], had_sig
         return await agent.serve()
 
 
+@dataclass(eq=False, repr=False)
 class Agent:
     """Starts and stops the components of one node. It also implements the API's view of the cluster."""
 
-    def __init__(
-        self,
-        settings: Settings,
-        reload: Callable[[], LoadedSettings],
-        had_sighup: Callable[[], bool],
-        session: ClientSession,
-    ) -> None:
-        """`session` makes the connections to other nodes."""
-        self.settings = settings
-        self._reload = reload
-        self._had_sighup = had_sighup
+    settings: Settings
+    reload: Callable[[], LoadedSettings]
+    had_sighup: Callable[[], bool]
+    session: ClientSession
+    """Makes the connections to other nodes."""
+
+    def __post_init__(self) -> None:
+        settings = self.settings
         self._systemd = SystemdNotifier(os.environ)
         self._stop = asyncio.Event()
         self._reload_requested = asyncio.Event()
         self._leaving = False
         self._certificates = NodeCertificates(settings)
-        self._metrics = Metrics(
-            settings.metrics_quantiles, dsari_names=settings.metrics_dsari_names, sinks=create_statsd_sinks(settings)
-        )
+        sinks = startup.create_statsd_sinks(settings)
+        self._metrics = Metrics(settings.metrics_quantiles, dsari_names=settings.metrics_dsari_names, sinks=sinks)
         self._metrics.issues.set_function(lambda: len(self._health.issues))
         for gauge in (DiskGauges(settings.data_dir), *self._certificates.gauges()):
             self._metrics.registry.register(gauge)
@@ -146,22 +131,17 @@ class Agent:
             trigger_dir=settings.trigger_dir.absolute(),
             limits=lambda: self._limits,
         )
-        self._executors = ExecutorScanner(
-            lambda name: not self._limits.executor_refusal(name), self._on_executors_changed
+        self._executors = ExecutorScanner(lambda name: not self._limits.executor_refusal(name), self._publish_executors)
+        gossip_settings = GossipSettings(
+            name=settings.node_name,
+            bind=GossipAddress(settings.bind_host, settings.bind_port),
+            advertise=GossipAddress(settings.advertise_host, settings.advertise_port),
+            directory=settings.data_dir / "gossip",
+            tags=startup.build_tags(settings, ()),
+            profile=PROFILES[settings.profile],
+            key=settings.encrypt,
         )
-        self._gossip = Gossip(
-            GossipSettings(
-                name=settings.node_name,
-                bind=GossipAddress(settings.bind_host, settings.bind_port),
-                advertise=GossipAddress(settings.advertise_host, settings.advertise_port),
-                directory=settings.data_dir / "gossip",
-                tags=build_tags(settings, ()),
-                profile=PROFILES[settings.profile],
-                key=settings.encrypt,
-            ),
-            on_change=self._on_members_changed,
-            on_event=self._on_gossip_event,
-        )
+        self._gossip = Gossip(gossip_settings, on_change=self._on_members_changed, on_event=self._on_gossip_event)
         self._fence = ClusterFence(settings.data_dir / "cluster.id", self._nodes, self._publish_tags)
         """Keeps a worker node from obeying the leader of another cluster. A server checks against its own store."""
         self._server: Server | None = None
@@ -169,7 +149,8 @@ class Agent:
         """The tasks that log the status. The event loop only keeps weak references to tasks."""
         self._diagnostics = NodeDiagnostics(self._node, self._certificates, settings.data_dir)
         if settings.server:
-            self._server = Server(
+            context = ServerContext(
+                settings.node_name,
                 lambda: self.settings,
                 self._node,
                 self._nodes,
@@ -178,14 +159,14 @@ class Agent:
                 self._metrics,
                 self._gossip,
                 self._publish_tags,
-                Dialer(session, self._certificates.rpc),
+                Dialer(self.session, self._certificates.rpc),
                 self._diagnostics,
                 FEATURES,
             )
+            self._server = Server(context)
         self._features = [] if self._server is None else self._server.features
-        self._health = NodeHealthMonitor(
-            self._diagnostics.faults, tuple if self._server is None else self._server.list_waiting_components
-        )
+        awaited = tuple if self._server is None else self._server.list_waiting_components
+        self._health = NodeHealthMonitor(self._diagnostics.faults, awaited)
         self._replication = None if self._server is None else self._server.replication
 
     # ---- the cluster, for the API
@@ -239,9 +220,8 @@ class Agent:
 
     async def dismiss(self, node: Member) -> None:
         async with open_session() as session:
-            await leaving.request_leave(
-                Dialer(session, self._certificates.rpc), self.settings.node_name, self._gossip.keys, node
-            )
+            dialer = Dialer(session, self._certificates.rpc)
+            await leaving.request_leave(dialer, self.settings.node_name, self._gossip.keys, node)
 
     def is_stopping(self) -> bool:
         return self._stop.is_set()
@@ -253,8 +233,8 @@ class Agent:
         settings = self.settings
         for sink in self._metrics.sinks:
             stack.callback(sink.close)
-        create_private_directory(settings.data_dir)
-        stack.callback(lock_data_directory(settings.data_dir).close)
+        startup.create_private_directory(settings.data_dir)
+        stack.callback(startup.lock_data_directory(settings.data_dir).close)
         ports = [(settings.bind_host, settings.rpc_port, "RPC (rpc-port)")]
         if self._server is not None:
             try:
@@ -265,8 +245,8 @@ class Agent:
             if settings.metrics_addr is not None:
                 ports.append((settings.metrics_addr.host, settings.metrics_addr.port, "metrics (metrics-addr)"))
         for host, port, purpose in ports:
-            check_port(host, port, purpose)
-        self._limits = await read_limits(settings)
+            startup.check_port(host, port, purpose)
+        self._limits = await startup.read_limits(settings)
         await self._executors.scan_at_start()
         self._node.set_executors(self._executors.third_party)
         try:
@@ -274,7 +254,7 @@ class Agent:
         except GossipError as error:
             raise StartError(f"{error}; choose another --bind-addr if it is taken") from error
         stack.callback(self._gossip.close)
-        with explain_write_errors(settings.data_dir):
+        with startup.explain_write_errors(settings.data_dir):
             if self._server is None:
                 self._fence.load()
             self._publish_tags()
@@ -294,33 +274,12 @@ class Agent:
         loop.add_signal_handler(signal.SIGHUP, self._reload_requested.set)
         loop.add_signal_handler(signal.SIGUSR1, self._wake_features)
         loop.add_signal_handler(signal.SIGQUIT, self._log_status)
-        if self._had_sighup():
+        if self.had_sighup():
             self._reload_requested.set()
         failed = False
         try:
             async with asyncio.TaskGroup() as group:
-                parts = [
-                    self._gossip.run,
-                    self._node.run,
-                    self._executors.run,
-                    self._health.run,
-                    self._monitor_event_loop,
-                    self._reload_when_asked,
-                ]
-                parts += [*self._certificates.background_tasks(), *self._diagnostics.background_tasks()]
-                if self._server is not None:
-                    parts += self._server.background_tasks()
-                if self._replication is not None:
-                    parts.append(self._replication.run)
-                tasks = [start_critical_task(group, part(), part.__qualname__) for part in parts]
-                tasks.append(
-                    start_critical_task(
-                        group, statsd.report_periodically(self._metrics.sinks, self._metrics.registry), "statsd"
-                    )
-                )
-                tasks.append(
-                    start_critical_task(group, join_cluster(self._gossip, self.settings), "join", may_end=lambda: True)
-                )
+                tasks = self._start_background_tasks(group)
                 async with AsyncExitStack() as listeners:
                     await self._serve(group, listeners)
                 if self._leaving:
@@ -338,6 +297,19 @@ class Agent:
             return 1
         log.info("stopped")
         return 0
+
+    def _start_background_tasks(self, group: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
+        parts = [self._gossip.run, self._node.run, self._executors.run, self._health.run, self._monitor_event_loop]
+        parts += [self._reload_when_asked, *self._certificates.background_tasks(), *self._diagnostics.background_tasks]
+        if self._server is not None:
+            parts += self._server.background_tasks()
+        if self._replication is not None:
+            parts.append(self._replication.run)
+        tasks = [start_critical_task(group, part(), part.__qualname__) for part in parts]
+        reporting = statsd.report_periodically(self._metrics.sinks, self._metrics.registry)
+        tasks.append(start_critical_task(group, reporting, "statsd"))
+        joining = startup.join_cluster(self._gossip, self.settings)
+        return [*tasks, start_critical_task(group, joining, "join", may_end=lambda: True)]
 
     async def _serve(self, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
         settings = self.settings
@@ -360,7 +332,7 @@ class Agent:
             self._systemd.notify_stopping()
             return
         freeze_and_enable_gc()
-        leading = start_critical_task(group, server.lead(), "leading", may_end=self._stop.is_set)
+        leading = start_critical_task(group, server.candidacy.run(), "leading", may_end=self._stop.is_set)
         api = server.build_api(services)
         await listen(listeners, api, settings.http_host, settings.http_port, self._certificates.api)
         if (address := settings.metrics_addr) is not None:
@@ -425,19 +397,19 @@ class Agent:
 
     def _publish_tags(self) -> None:
         """Publish this node's tags by gossip. They include its executors and the id of its cluster's store."""
-        tags = build_tags(self.settings, self._executors.advertised_names)
+        tags = startup.build_tags(self.settings, self._executors.advertised_names)
         if self._server is not None:
-            tags = add_tag_if_fits(tags, cluster_zone.TIMEZONE_TAG, local_zone())
+            tags = startup.add_tag_if_fits(tags, cluster_zone.TIMEZONE_TAG, local_zone())
         store = self._fence.store_id if self._replication is None else self._replication.store_id
         if store is not None:
-            tags = add_tag_if_fits(tags, store_id.STORE_ID_TAG, str(store))
+            tags = startup.add_tag_if_fits(tags, store_id.STORE_ID_TAG, str(store))
         try:
             self._gossip.set_tags(tags)
         except GossipError as error:
             log.error("the new tags are invalid, the old ones stay in use: %s", error)
             self._diagnostics.invalid_settings = [f"the tags are invalid: {error}"]
 
-    def _on_executors_changed(self) -> None:
+    def _publish_executors(self) -> None:
         self._publish_tags()
         self._node.set_executors(self._executors.third_party)
 
@@ -462,8 +434,7 @@ class Agent:
         self._gossip.announce_stop()
 
     def _wake_features(self) -> None:
-        """Handle USR1. On a node that is not a server it does nothing, but without a handler it would end the
-        process."""
+        """Handle USR1. Even a node without features needs this handler, or the signal would end its process."""
         for feature in self._features:
             feature.wake()
 
@@ -472,7 +443,9 @@ class Agent:
         if self._server is None:
             log_node(self._node.in_flight(), time.time_ns())
         else:
-            task = asyncio.create_task(self._server.log_status(), name="status")
+            task = asyncio.create_task(
+                log_cluster(self._server.mirror, self._server.job_json, time.time_ns()), name="status"
+            )
             self._status_tasks.add(task)
             task.add_done_callback(self._status_tasks.discard)
 
@@ -483,8 +456,8 @@ class Agent:
             await self._reload_requested.wait()
             self._reload_requested.clear()
             try:
-                new = await files.run(self._reload)
-                self._apply_settings(new, await read_limits(new.settings))
+                new = await files.run(self.reload)
+                self._apply_settings(new, await startup.read_limits(new.settings))
             except SettingsError as error:
                 log.error("the new configuration is invalid, the old one stays in use: %s", error)
                 self._diagnostics.invalid_settings = [str(error)]

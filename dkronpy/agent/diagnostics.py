@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any
 
 from dkronpy.agent.listening import NodeCertificates
 from dkronpy.agent.status import DiskMonitor
@@ -23,6 +22,7 @@ class NodeDiagnostics:
         self._server_warnings: Callable[[], list[str]] = list
         self._disk = DiskMonitor(data_dir.absolute())
         self._zone = HostZoneMonitor()
+        self.background_tasks = [self._disk.run, self._zone.run]
         self.invalid_settings: list[str] = []
         """Why the configuration was not applied at the last HUP."""
         self.checks: dict[str, HealthCheck] = {check.name: check for check in self._build_checks()}
@@ -30,11 +30,10 @@ class NodeDiagnostics:
     def _build_checks(self) -> list[NodeCheck]:
         # Each check has the titles of its alarm: for one node, for several nodes, and after the repair.
         node = self._node
-        certificates = self._certificates
         return [
             NodeCheck(
                 name="certificates",
-                probe=lambda: [*certificates.faults(), *certificates.expiring()],
+                probe=lambda: [*self._certificates.faults(), *self._certificates.expiring()],
                 single_node_title="{node} has a problem with its certificates",
                 multi_node_title="Several nodes have a problem with their certificates",
                 resolved_text="The certificates of {of} are in order again",
@@ -92,9 +91,6 @@ class NodeDiagnostics:
         self._server_warnings = warnings
         self.checks.update((check.name, check) for check in checks)
 
-    def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
-        return [self._disk.run, self._zone.run]
-
     def faults(self) -> Faults:
         """Return the faults that keep this node from working, by component."""
         return {
@@ -111,12 +107,7 @@ class NodeDiagnostics:
 
     def warnings(self) -> list[str]:
         """Return warnings about coming faults. They leave out details, because reading them needs no permission."""
-        warnings = [
-            *self._certificates.warnings(),
-            *self._disk.faults,
-            *self._zone.faults,
-            *self._node.deaths.warnings(),
-        ]
+        warnings = self._certificates.warnings() + self._disk.faults + self._zone.faults + self._node.deaths.warnings()
         if self.invalid_settings:
             warnings.append("the new configuration is invalid, the old one stays in use: the log says why")
         return [*warnings, *self._server_warnings()]

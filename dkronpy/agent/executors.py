@@ -36,14 +36,11 @@ class ExecutorScanner:
     @property
     def runnable(self) -> Sequence[str]:
         """The names of the executors that this node can and may run, sorted."""
-        return sorted(
-            name for name, executor in self._installed.items() if not executor.missing and self._is_allowed(name)
-        )
+        return sorted(name for name, each in self._installed.items() if not each.missing and self._is_allowed(name))
 
     @property
     def advertised_names(self) -> Sequence[str]:
-        """The names for the node's tags: the runnable executors, and `-NAME` for each that has stopped being
-        runnable."""
+        """The names for the node's tags: the runnable executors, and `-NAME` for each that is no longer runnable."""
         return [*self.runnable, *(f"-{name}" for name in sorted(self._once_runnable - {*self.runnable}))]
 
     @property

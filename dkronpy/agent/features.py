@@ -1,5 +1,4 @@
-"""Lists the features that plug into a server, such as alerts. No other module of the agent imports a feature's
-class."""
+"""Lists the features that plug into a server, such as alerts. No other module of the agent imports their classes."""
 
 from __future__ import annotations
 
@@ -28,5 +27,4 @@ FEATURES: Final[list[type[Feature]]] = [
 """A feature may use the features listed before it. Replay is missing, because it only runs in `dkron replay`."""
 
 FEATURE_KINDS: Final = tuple(kind for feature in FEATURES for kind in feature.kinds)
-"""The kinds of records that features store, for programs that open the store without a server, such as `dkron
-backup`."""
+"""The kinds of records that features store, for commands such as `dkron backup` that open the store themselves."""

@@ -25,22 +25,19 @@ from dkronpy.util.tls.port import PortGuard, TlsPort, install_guard
 log = logging.getLogger(__name__)
 
 MAX_PENDING_CONNECTIONS: Final = 1024
-_CLIENT_ERRORS: Final = (HttpProcessingError, web.RequestPayloadError)
 
 
-class _MalformedRequestFilter(logging.Filter):
-    """Logs a malformed request in one line, instead of aiohttp's error with a traceback."""
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        error = record.exc_info[1] if record.exc_info else None
-        if not isinstance(error, _CLIENT_ERRORS):
-            return True
-        log.info("rejected a malformed request: %s", " ".join(str(error).split())[:200])
-        return False
+def _filter_malformed_request(record: logging.LogRecord) -> bool:
+    """Log a malformed request in one line, instead of aiohttp's error with a traceback."""
+    error = record.exc_info[1] if record.exc_info else None
+    if not isinstance(error, HttpProcessingError | web.RequestPayloadError):
+        return True
+    log.info("rejected a malformed request: %s", " ".join(str(error).split())[:200])
+    return False
 
 
 _server_log: Final = logging.getLogger("dkronpy.http")
-_server_log.addFilter(_MalformedRequestFilter())
+_server_log.addFilter(_filter_malformed_request)
 
 
 async def listen(
@@ -62,9 +59,8 @@ async def listen(
     stack.push_async_callback(runner.cleanup)
     try:
         if tls is None:  # with "::" the event loop would only listen on IPv6, but None includes IPv4
-            await web.TCPSite(
-                runner, None if host == ALL_INTERFACES else host, port, backlog=MAX_PENDING_CONNECTIONS
-            ).start()
+            interface = None if host == ALL_INTERFACES else host
+            await web.TCPSite(runner, interface, port, backlog=MAX_PENDING_CONNECTIONS).start()
         else:
             listener = stack.enter_context(bind_socket(host, port))
             listener.listen(MAX_PENDING_CONNECTIONS)
@@ -83,12 +79,8 @@ class NodeCertificates:
         self.api: ApiTls | None = None
         try:
             if settings.rpc_cert_file and settings.rpc_key_file and settings.rpc_ca_file:
-                self.rpc = tls.load_rpc_tls(
-                    settings.rpc_cert_file,
-                    settings.rpc_key_file,
-                    settings.rpc_ca_file,
-                    optional=settings.rpc_tls_optional,
-                )
+                paths = (settings.rpc_cert_file, settings.rpc_key_file, settings.rpc_ca_file)
+                self.rpc = tls.load_rpc_tls(*paths, optional=settings.rpc_tls_optional)
             if settings.server and settings.http_cert_file and settings.http_key_file:
                 files = HttpsFiles(settings.http_cert_file, settings.http_key_file, settings.http_client_ca_file)
                 self.api = ApiTls(files)

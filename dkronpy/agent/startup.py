@@ -1,4 +1,4 @@
-"""The steps of starting a node: preparing its data directory and ports, building its tags, and joining the cluster."""
+"""Prepares a starting node's process, data directory, ports, limits and tags, and joins the cluster."""
 
 from __future__ import annotations
 
@@ -7,28 +7,58 @@ import errno
 import fcntl
 import logging
 import os
+import pwd
+import signal
 import tempfile
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import IO, Final, Protocol
+from typing import IO, Final
 
 from dkronpy import __version__
 from dkronpy.cluster.config import HostPort, Settings
 from dkronpy.cluster.config.settings import GOSSIP_PORT
 from dkronpy.cluster.discovery.providers import GossipEndpoint
 from dkronpy.cluster.discovery.search import ProviderSearch, announce
+from dkronpy.cluster.gossip.gossip import Gossip
 from dkronpy.cluster.gossip.serf.members import TagsError, encode_tags
 from dkronpy.cluster.metrics.statsd import Statsd
 from dkronpy.core.model.faults import StartError
-from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
+from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED_BYTES, NodeLimits
+from dkronpy.core.model.nodes.member import EXECUTORS_TAG
 from dkronpy.core.values.units import SECOND
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import bind_socket
 from dkronpy.util.tasks import start_critical_task
+from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
+
+# ---- The process state that the agent inherits from its parent: signals and the working directory.
+
+_IGNORED_BY_PYTHON: Final = frozenset({signal.SIGPIPE, signal.SIGXFSZ})
+
+
+def reset_signals() -> None:
+    """Stop ignoring and blocking signals. Otherwise TERM may not stop the agent. Its children would inherit that state,
+    and the process that runs the jobs might not notice when they end."""
+    for number in signal.valid_signals() - _IGNORED_BY_PYTHON:
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, signal.SIG_DFL)
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
+
+
+def check_working_directory(settings: Settings) -> None:
+    """Raise StartError if the working directory has been deleted, and a setting is a relative path."""
+    try:
+        os.getcwd()
+    except FileNotFoundError:
+        for name, value in settings:
+            if isinstance(value, Path) and not value.is_absolute():
+                problem = f"{name.replace('_', '-')} is relative, but the working directory is deleted"
+                raise StartError(f"{problem}: start the agent in another one") from None
+
 
 # ---- The data directory and the ports.
 
@@ -44,16 +74,13 @@ def explain_write_errors(data_dir: Path) -> Generator[None]:
     try:
         yield
     except (StartError, OSError) as error:
+        alternative = "or choose another with --data-dir"
         if fault := _find_disk_fault(data_dir):
-            raise StartError(
-                f"the disk of the data directory {data_dir} {fault}, or choose another with --data-dir ({error})"
-            ) from error
+            raise StartError(f"the disk of the data directory {data_dir} {fault}, {alternative} ({error})") from error
         if isinstance(error, StartError):
             raise
-        raise StartError(
-            f"the data directory {data_dir} can't be used: {error}; let this user write there, or choose another with "
-            "--data-dir"
-        ) from error
+        fix = f"let this user write there, {alternative}"
+        raise StartError(f"the data directory {data_dir} can't be used: {error}; {fix}") from error
 
 
 def _find_disk_fault(data_dir: Path) -> str:
@@ -91,9 +118,8 @@ def lock_data_directory(data_dir: Path) -> IO[str]:
         file.seek(0)
         owner = file.read().strip() or "another process"
         file.close()
-        raise StartError(
-            f"the data directory {data_dir} is in use by {owner}: stop it, or choose another with --data-dir"
-        ) from None
+        fix = "stop it, or choose another with --data-dir"
+        raise StartError(f"the data directory {data_dir} is in use by {owner}: {fix}") from None
     try:
         file.truncate(0)
         os.write(file.fileno(), f"process {os.getpid()}".encode())
@@ -107,37 +133,70 @@ def check_port(host: str, port: int, purpose: str) -> None:
     try:
         bind_socket(host, port).close()
     except OSError as error:
-        raise StartError(
-            f"can't listen on {join_host_port(host, port)} for {purpose}: {error.strerror}; choose another address"
-        ) from error
+        problem = f"can't listen on {join_host_port(host, port)} for {purpose}: {error.strerror}"
+        raise StartError(f"{problem}; choose another address") from error
+
+
+# ---- The node's *limits*: which users, executors and commands its jobs may use.
+
+USER_LOOKUP_TIMEOUT_SECONDS: Final = 5.0
+_LOOKUP_THREADS: Final = DaemonThreadPool("the user database")
+
+
+async def read_limits(settings: Settings) -> NodeLimits:
+    """Return the node's limits. Log a warning if they are too long to be sent to the servers in full."""
+    # A job without `su` runs as the agent's user, so `allow-su` must be checked against that name.
+    user = "" if settings.allow_su is None else await _look_up_own_user()
+    limits = NodeLimits(settings.allow_su, settings.allow_executors, settings.allow_commands, user)
+    if limits.for_announcement() != limits:
+        log.warning(
+            "allow-commands, allow-su and allow-executors have more than %d bytes together, so the servers don't know "
+            "all of them, and may send runs that this node refuses: shorten them with patterns",
+            MAX_ANNOUNCED_BYTES,
+        )
+    return limits
+
+
+async def _look_up_own_user() -> str:
+    try:
+        async with asyncio.timeout(USER_LOOKUP_TIMEOUT_SECONDS):
+            return await _LOOKUP_THREADS.run_shared(_read_user_name)
+    except OSError as error:
+        log.warning(
+            "can't look up the agent's user (%s), so the servers may send runs that allow-su refuses: "
+            "send HUP once the user database works",
+            error.strerror or "no answer",
+        )
+        return ""
+
+
+def _read_user_name() -> str:
+    try:
+        return pwd.getpwuid(os.geteuid()).pw_name
+    except KeyError:  # a container's own user may have no entry
+        return str(os.geteuid())
 
 
 # ---- The tags that describe a node to the cluster. Gossip limits their total size.
 
 
-def build_member(settings: Settings) -> Member:
-    """Return this node as a member of the cluster. Some tags exist twice, because old and new versions of Dkron name
-    them differently. The user's tags can't override the tags that identify the node."""
-    rpc_addr = settings.advertise_rpc_addr
+def build_tags(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
+    """Return this node's tags. Executors that don't fit are left out. Some tags exist twice, because old and new
+    versions of Dkron name them differently. The user's tags can't override the tags that identify the node."""
     configurable = {"role": "dkron", "region": settings.region, "dc": settings.datacenter} | settings.tags
     fixed = {
         "node": settings.node_name,
         "server": str(settings.server).lower(),
         "version": __version__,
-        "rpc_addr": rpc_addr,
+        "rpc_addr": settings.advertise_rpc_addr,
         "port": str(settings.advertise_rpc_port),
         "dkron_server": str(settings.server).lower(),
         "dkron_version": __version__,
-        "dkron_rpc_addr": rpc_addr,
+        "dkron_rpc_addr": settings.advertise_rpc_addr,
         "http_addr": join_host_port(settings.http_host, settings.http_port),
         **({} if settings.http_scheme == "http" else {"http_scheme": settings.http_scheme}),
     }
-    return Member(settings.node_name, settings.advertise_host, settings.advertise_port, configurable | fixed)
-
-
-def build_tags(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
-    """Return this node's tags, including one that lists its executors. Executors that don't fit are left out."""
-    tags = build_member(settings).tags
+    tags = configurable | fixed
     fitting: list[str] = []
     for name in executors:
         longer = {**tags, EXECUTORS_TAG: ",".join([*fitting, name])}
@@ -151,7 +210,6 @@ def build_tags(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
 
 
 def add_tag_if_fits(tags: dict[str, str], name: str, value: str) -> dict[str, str]:
-    """Add an optional tag, if it fits."""
     longer = {**tags, name: value}
     return longer if _fits_in_gossip(longer) else tags
 
@@ -170,39 +228,22 @@ def _fits_in_gossip(tags: dict[str, str]) -> bool:
 _FIRST_JOIN_DELAY_SECONDS: Final = 0.5
 
 
-class GossipJoiner(Protocol):
-    """The methods of the gossip layer that `join_cluster` uses."""
-
-    @property
-    def address(self) -> tuple[str, int]:
-        """Where other members reach this node."""
-        ...
-
-    def members(self) -> Sequence[Member]: ...
-
-    async def join(self, addresses: Sequence[tuple[str, int]]) -> int:
-        """Join through each address. Return how many answered."""
-        ...
-
-
-async def join_cluster(gossip: GossipJoiner, settings: Settings) -> None:
+async def join_cluster(gossip: Gossip, settings: Settings) -> None:
     """Try the addresses in the setting `join` once, and those in `retry-join` until a node responds. With mDNS, a
-    server also announces itself until cancelled. Raises an exception group with StartError after `retry-max`
-    attempts."""
+    server also announces itself until cancelled. Raises a group with StartError after `retry-max` attempts."""
     interval = settings.retry_interval / SECOND
     async with asyncio.TaskGroup() as group:
         for lookup in settings.lookups:
             if settings.server and lookup.provider == "mdns":
-                start_critical_task(
-                    group, announce(lookup, settings.node_name, GossipEndpoint(*gossip.address), interval), "mDNS"
-                )
+                endpoint = GossipEndpoint(*gossip.address)
+                start_critical_task(group, announce(lookup, settings.node_name, endpoint, interval), "mDNS")
         if settings.join:
             await gossip.join([(address.host, address.port) for address in settings.join])
         if settings.retry_join:
             await _retry_join(gossip, settings, interval)
 
 
-async def _retry_join(gossip: GossipJoiner, settings: Settings, interval: float) -> None:
+async def _retry_join(gossip: Gossip, settings: Settings, interval: float) -> None:
     """Retry until another node is reached. All attempts within one `interval` count as one, so that the quick first
     retries don't use up `retry-max`."""
     configured = [(entry.host, entry.port) for entry in settings.retry_join if isinstance(entry, HostPort)]
@@ -218,7 +259,7 @@ async def _retry_join(gossip: GossipJoiner, settings: Settings, interval: float)
         if await gossip.join([*configured, *discovered]) and sum(member.is_alive for member in gossip.members()) > 1:
             return
         if clock() - counted_at >= interval:
-            attempts = attempts + 1
+            attempts += 1
             counted_at = clock()
         if attempts == settings.retry_max:
             raise StartError(f"could not join any node in {attempts} attempts: check retry-join and the network")
@@ -226,9 +267,5 @@ async def _retry_join(gossip: GossipJoiner, settings: Settings, interval: float)
 
 
 def create_statsd_sinks(settings: Settings) -> list[Statsd]:
-    """Return a sink for each statsd server in the settings."""
-    sinks: list[Statsd] = []
-    for address, tags in ((settings.statsd_addr, None), (settings.dog_statsd_addr, settings.dog_statsd_tags)):
-        if address is not None:
-            sinks.append(Statsd(address.host, address.port, settings.node_name, tags))
-    return sinks
+    servers = ((settings.statsd_addr, None), (settings.dog_statsd_addr, settings.dog_statsd_tags))
+    return [Statsd(address.host, address.port, settings.node_name, tags) for address, tags in servers if address]

@@ -38,19 +38,17 @@ def make_store(settings: Settings) -> Store:
     # An embedded store that several servers share is an etcd process on each of them.
     if read_membership(settings).stage is StoreStage.MEMBER:
         return import_module("dkronpy.storage.store.etcd.store").EtcdStore(StoreAccess([directory.etcd_address]))
-    options = StoreOptions(
-        directory.store,
-        StoreAccess(
-            settings.backend_machine,
-            user=settings.backend_username,
-            password=settings.backend_password,
-            sentinel_user=settings.backend_sentinel_username,
-            sentinel_password=settings.backend_sentinel_password,
-            ca_file=settings.backend_ca_file,
-            cert_file=settings.backend_cert_file,
-            key_file=settings.backend_key_file,
-        ),
+    access = StoreAccess(
+        settings.backend_machine,
+        user=settings.backend_username,
+        password=settings.backend_password,
+        sentinel_user=settings.backend_sentinel_username,
+        sentinel_password=settings.backend_sentinel_password,
+        ca_file=settings.backend_ca_file,
+        cert_file=settings.backend_cert_file,
+        key_file=settings.backend_key_file,
     )
+    options = StoreOptions(directory.store, access)
     try:
         return _import_backend(f"dkronpy.storage.store.{backend}.store", f"backend {backend}", backend).create(options)
     except ValueError as error:
@@ -121,8 +119,7 @@ async def open_history(settings: Settings) -> AsyncGenerator[History]:
 
 
 def load_store_key(data_dir: Path, *, create: bool) -> tuple[bytes, ...]:
-    """Return the key in the data directory, or nothing if there is none and none should be created. Raises
-    StartError."""
+    """Return the key in the data directory, or nothing if there is none and `create` is false. Raises StartError."""
     path = DataDirectory(data_dir).store_key
     try:
         if create and not path.exists():
@@ -138,8 +135,6 @@ def _read_key(path: Path) -> bytes:
     except ValueError:
         key = b""
     if len(key) != 32:
-        raise StartError(
-            f"{path} is damaged: restore it from a backup of the data directory, or delete it and enter the secrets of "
-            "all channels again"
-        )
+        fix = "restore it from a backup of the data directory, or delete it and enter the secrets of all channels again"
+        raise StartError(f"{path} is damaged: {fix}")
     return key

@@ -1,5 +1,4 @@
-"""Watches the time zone of a node's host, and maintains the cluster's time zone, in which jobs without their own
-run."""
+"""Watches the time zone of a node's host, and maintains the cluster's time zone, which is the default for jobs."""
 
 from __future__ import annotations
 
@@ -34,7 +33,6 @@ class HostZoneMonitor:
         self._initial_zone: str | None = None
 
     async def run(self) -> None:
-        """Check regularly until cancelled."""
         await run_periodically(lambda: asyncio.to_thread(self.check), CHECK_INTERVAL_SECONDS)
 
     def check(self) -> None:
@@ -47,7 +45,8 @@ class HostZoneMonitor:
             name = read_host_zone()
         except ScheduleError:
             name = "a zone without a name"
-        self._files, self._initial_zone = files, self._initial_zone or name
+        self._files = files
+        self._initial_zone = self._initial_zone or name
         if have_same_offsets(name, self._initial_zone):
             self.faults = []
             return
@@ -74,23 +73,22 @@ class ClusterZoneKeeper:
 
     async def run(self) -> None:
         """Keep the stored zone up to date until cancelled."""
-        mirror = self._mirror
         logged = ""
-        await mirror.loaded.wait()
+        await self._mirror.loaded.wait()
         while True:
-            revision = mirror.revision
+            revision = self._mirror.revision
             try:
                 await self.update_record()
             except StoreError as error:
                 log.warning("can't record the cluster's time zone, trying again: %s", error)
                 await asyncio.sleep(CHECK_INTERVAL_SECONDS)
                 continue
-            if mirror.zone is None:
+            if self._mirror.zone is None:
                 # Only a leader sets the first zone, so try again as soon as the store changes.
-                await mirror.wait_for_revision(revision + 1)
+                await self._mirror.wait_for_revision(revision + 1)
                 continue
-            if mirror.zone.name != logged:
-                logged = mirror.zone.name
+            if self._mirror.zone.name != logged:
+                logged = self._mirror.zone.name
                 log.info("jobs without a time zone run in the cluster's, %s", logged)
                 for fault in self.faults():
                     log.warning("%s", fault)
@@ -125,11 +123,8 @@ class ClusterZoneKeeper:
 
     def warnings(self) -> list[str]:
         """Return what is wrong with the zones of this server and the others."""
-        others = [
-            (node.name, node.tags[TIMEZONE_TAG])
-            for node in self._other_servers()
-            if node.is_alive and TIMEZONE_TAG in node.tags
-        ]
+        alive = [node for node in self._other_servers() if node.is_alive]
+        others = [(node.name, node.tags[TIMEZONE_TAG]) for node in alive if TIMEZONE_TAG in node.tags]
         return [*self.faults(), *(text for other in sorted(others) for text in self._describe_mismatch(*other))]
 
     def _describe_mismatch(self, server: str, name: str) -> list[str]:

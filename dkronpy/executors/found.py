@@ -5,19 +5,16 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from dkronpy.core.options import executors
 from dkronpy.core.options.container_commands import keep_shell_command_whole
-from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.options.options import PluginDescription, Problems
 from dkronpy.executors.contract import Executor, ExecutorOptions
 from dkronpy.plugins.found import EXECUTORS, BrokenError, load, load_class, offered, package, report
 from dkronpy.plugins.options import describe, read_options
-
-if TYPE_CHECKING:
-    from importlib.metadata import EntryPoint
 
 _BUILT_IN_CLASSES: Final[dict[str, str]] = {
     "docker": "dkronpy.executors.docker.executor:Docker",
@@ -33,7 +30,7 @@ _BUILT_IN_CLASSES: Final[dict[str, str]] = {
 }
 
 _NAME_PATTERN: Final = re.compile(r"[\w.-]{1,64}", re.ASCII)
-_MAX_DESCRIPTION_BYTES: Final = 100_000
+_MAX_STORED_BYTES: Final = 100_000
 
 AnyExecutor = Executor[Any]
 
@@ -57,8 +54,11 @@ class Installed(NamedTuple):
 
 def installed() -> dict[str, Installed]:
     """Return the executors that can be imported, by name, and register them for validating jobs. Log the others."""
+    from importlib.metadata import EntryPoint  # slow to import, and a run of a built-in executor doesn't need it
+
+    built_in = [EntryPoint(name, value, EXECUTORS) for name, value in _BUILT_IN_CLASSES.items()]
     usable: dict[str, Installed] = {}
-    for name, entry in _find_entry_points().items():
+    for name, entry in offered(EXECUTORS, built_in).items():
         try:
             executor = load(entry, Executor)
             description = describe(name, executor, package(entry))
@@ -72,15 +72,11 @@ def installed() -> dict[str, Installed]:
 
 
 def _validate_description(description: PluginDescription) -> None:
-    if not _NAME_PATTERN.fullmatch(description.name) or description.name in (
-        *executors.BUILT_IN_EXECUTORS,
-        executors.EXTERNAL_EXECUTOR,
-    ):
+    reserved_names = (*executors.BUILT_IN_EXECUTORS, executors.EXTERNAL_EXECUTOR)
+    if not _NAME_PATTERN.fullmatch(description.name) or description.name in reserved_names:
         raise BrokenError("its name must have letters, digits, dots, _ and - only, and must not be dkronpy's own")
-    if (size := len(msgspec.json.encode(description))) > _MAX_DESCRIPTION_BYTES:
-        raise BrokenError(
-            f"its description has {size} bytes, but at most {_MAX_DESCRIPTION_BYTES} fit into every store"
-        )
+    if (size := len(msgspec.json.encode(description))) > _MAX_STORED_BYTES:
+        raise BrokenError(f"its description has {size} bytes, but at most {_MAX_STORED_BYTES} fit into every store")
 
 
 def documented() -> list[PluginDescription]:
@@ -96,18 +92,10 @@ def _find_missing_requirement(executor: type[AnyExecutor]) -> str:
         return f"its own check failed: {error!r}"
 
 
-def read(
-    name: str, executor: type[AnyExecutor], config: Mapping[str, str]
-) -> tuple[ExecutorOptions | None, executors.Problems]:
+def read(name: str, executor: type[AnyExecutor], config: Mapping[str, str]) -> tuple[ExecutorOptions | None, Problems]:
     """Parse a job's options. Return (the options, []), or (None, a list of (field, message that names the fix))."""
     return read_options(name, executor, "executor_config", keep_shell_command_whole(name, config))
 
 
-def _validate_options(name: str, executor: type[AnyExecutor], config: Mapping[str, str]) -> executors.Problems:
+def _validate_options(name: str, executor: type[AnyExecutor], config: Mapping[str, str]) -> Problems:
     return read(name, executor, config)[1]
-
-
-def _find_entry_points() -> Mapping[str, EntryPoint]:
-    from importlib.metadata import EntryPoint
-
-    return offered(EXECUTORS, [EntryPoint(name, value, EXECUTORS) for name, value in _BUILT_IN_CLASSES.items()])

@@ -57,9 +57,8 @@ class GoogleTokenSource:
                 raise Failed(f"this node has no credentials for Google Cloud: {fix}") from None
             if isinstance(error, aiohttp.ClientResponseError):
                 raise Failed(f"Google refused the credentials: {describe_error_response(error)}") from None
-            raise Failed(
-                f"Google gave no token: {str(error) or f'no answer within {_TOKEN_TIMEOUT_SECONDS} s'}"
-            ) from None
+            reason = str(error) or f"no answer within {_TOKEN_TIMEOUT_SECONDS} s"
+            raise Failed(f"Google gave no token: {reason}") from None
         except (PyJWTError, ValueError, KeyError) as error:
             raise Failed(f"the credentials can't be used: {error!r}") from None
 
@@ -127,21 +126,17 @@ class GcpPubSub(Request[PubSubOptions]):
         message = PubsubMessage(_decode_data(options.data), options.ordering_key)
         message.attributes = options.attributes
         topic = PublisherClient.topic_path(quote(options.project, safe=":"), quote(options.topic, safe=""))
-        direct = bool(os.environ.get("PUBSUB_EMULATOR_HOST"))
+        middlewares = () if os.environ.get("PUBSUB_EMULATOR_HOST") else (proxy_middleware,)
         connector = aiohttp.TCPConnector(ssl=https_context())
-        async with aiohttp.ClientSession(
-            connector=connector, middlewares=() if direct else (proxy_middleware,)
-        ) as session:
-            client = PublisherClient(
-                session=session, token=cast("Any", GoogleTokenSource(options.credentials, session))
-            )
+        async with aiohttp.ClientSession(connector=connector, middlewares=middlewares) as session:
+            token = cast("Any", GoogleTokenSource(options.credentials, session))
+            client = PublisherClient(session=session, token=token)
             backoff = Backoff(0.1, _MAX_RETRY_DELAY_SECONDS)
             while not await self._try_publish(client, topic, message):  # noqa: ASYNC110
                 await asyncio.sleep(backoff.next_delay())
 
     async def _try_publish(self, client: PublisherClient, topic: str, message: PubsubMessage) -> bool:
-        """Try to publish once. Return false only if the message was certainly not published, so that a retry is
-        safe."""
+        """Try to publish once. Return false only if a retry is safe, because nothing was published."""
         self.known = _UNCONFIRMED_TEXT
         try:
             response = await client.publish(topic, [message], timeout=0)
@@ -157,9 +152,8 @@ class GcpPubSub(Request[PubSubOptions]):
             self.known = describe_connect_error(error) or str(error)
             return False
         except aiohttp.ClientError as error:
-            raise Failed(
-                f"the connection to Pub/Sub broke: {str(error) or type(error).__name__}; {_UNCONFIRMED_TEXT}"
-            ) from None
+            reason = str(error) or type(error).__name__
+            raise Failed(f"the connection to Pub/Sub broke: {reason}; {_UNCONFIRMED_TEXT}") from None
         except (KeyError, ValueError) as error:
             raise Failed(f"the answer is not Pub/Sub's ({error!r}); {_UNCONFIRMED_TEXT}") from None
         return True

@@ -7,7 +7,7 @@ import logging
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
 
-import msgspec
+from msgspec import field
 
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
@@ -27,19 +27,19 @@ _MAX_REQUEST_BYTES: Final = (1 << 31) - 1
 class KafkaOptions(PublisherOptions, frozen=True, kw_only=True):
     brokers: Annotated[
         tuple[str, ...], "Some brokers of the cluster, as HOST:PORT. The first that answers is used."
-    ] = msgspec.field(name="brokerAddress")
+    ] = field(name="brokerAddress")
     topic: Annotated[str, "The topic."]
     message: Annotated[str, "The message."] = ""
     message_key: Annotated[
         str, "The message's key. Messages with the same key go to the same partition, and so do those without one."
-    ] = msgspec.field(name="key", default="")
+    ] = field(name="key", default="")
     headers: Annotated[dict[str, str], "The message's headers."] = {}  # noqa: RUF012
-    secure: Annotated[bool, "Encrypts the connection."] = msgspec.field(name="tlsEnable", default=False)
-    user: Annotated[str, "The user."] = msgspec.field(name="saslUsername", default="")
-    password: Annotated[Secret, "The user's password."] = msgspec.field(name="saslPassword", default="")
+    secure: Annotated[bool, "Encrypts the connection."] = field(name="tlsEnable", default=False)
+    user: Annotated[str, "The user."] = field(name="saslUsername", default="")
+    password: Annotated[Secret, "The user's password."] = field(name="saslPassword", default="")
     mechanism: Annotated[
         Literal["plain", "sha256", "sha512"], "How the password is proved. plain sends it: use TLS, too."
-    ] = msgspec.field(name="saslMechanism", default="sha512")
+    ] = field(name="saslMechanism", default="sha512")
     idempotent: Annotated[
         bool, "Lets the broker drop a message that the run has to send again. Some brokers don't allow it."
     ] = True
@@ -56,41 +56,29 @@ class Kafka(Publisher[KafkaOptions]):
     """Sends a message to a topic of Kafka."""
 
     async def send(self) -> None:
-        from aiokafka.errors import (
-            BrokerResponseError,
-            ClusterAuthorizationFailedError,
-            KafkaError,
-            MessageSizeTooLargeError,
-            TopicAuthorizationFailedError,
-            UnknownError,
-            UnknownTopicOrPartitionError,
-            UnsupportedForMessageFormatError,
-        )
+        from aiokafka import errors
 
         options = self.options
         logged_errors = _KafkaErrorLog()
         producer = await self.first(options.brokers, partial(self._connect, logged_errors))
+        headers = [(name, value.encode()) for name, value in options.headers.items()]
         try:
             await producer.partitions_for(options.topic)
             self.known = MAYBE
-            sent: Any = await producer.send_and_wait(
-                options.topic,
-                options.message.encode(),
-                options.message_key.encode(),
-                headers=[(name, value.encode()) for name, value in options.headers.items()],
-            )
-        except UnknownTopicOrPartitionError:
+            key = options.message_key.encode()
+            sent: Any = await producer.send_and_wait(options.topic, options.message.encode(), key, headers=headers)
+        except errors.UnknownTopicOrPartitionError:
             raise Failed(f"Kafka has no topic {options.topic}") from None
-        except MessageSizeTooLargeError:
+        except errors.MessageSizeTooLargeError:
             raise Failed(f"the message is too large for topic {options.topic}") from None
-        except TopicAuthorizationFailedError:
+        except errors.TopicAuthorizationFailedError:
             raise Failed(f"Kafka refused the message: the user may not write to topic {options.topic}") from None
-        except KafkaError as error:
-            if options.idempotent and isinstance(
-                error, ClusterAuthorizationFailedError | UnsupportedForMessageFormatError
-            ):
+        except errors.KafkaError as error:
+            idempotence_errors = (errors.ClusterAuthorizationFailedError, errors.UnsupportedForMessageFormatError)
+            if options.idempotent and isinstance(error, idempotence_errors):
                 raise _idempotence_error(error) from None
-            if isinstance(error, BrokerResponseError) and not (error.retriable or isinstance(error, UnknownError)):
+            is_ambiguous = error.retriable or isinstance(error, errors.UnknownError)
+            if isinstance(error, errors.BrokerResponseError) and not is_ambiguous:
                 raise Failed(f"Kafka refused the message: {_error_text(error)}") from None
             raise Failed(f"Kafka failed ({_error_text(error)}): {self.known}") from None
         except asyncio.CancelledError:
@@ -155,22 +143,17 @@ class _KafkaErrorLog(logging.Handler):
 
         for value in record.args if isinstance(record.args, tuple) else ():
             error = value() if isinstance(value, type) and issubclass(value, KafkaError) else value
-            match error:
-                case OSError():
-                    self.last = error
-                case KafkaConnectionError():
-                    self.last = ConnectionResetError()
-                case KafkaError():
-                    self.last = ConnectionError(_error_text(error))
-                case _:
-                    pass
+            if isinstance(error, OSError):
+                self.last = error
+            elif isinstance(error, KafkaConnectionError):
+                self.last = ConnectionResetError()
+            elif isinstance(error, KafkaError):
+                self.last = ConnectionError(_error_text(error))
 
 
 def _idempotence_error(error: KafkaError) -> Failed:
-    return Failed(
-        f"Kafka refused an idempotent producer ({type(error).__name__}): "
-        "give the user the rights Write and IdempotentWrite, or set idempotent to false"
-    )
+    fix = "give the user the rights Write and IdempotentWrite, or set idempotent to false"
+    return Failed(f"Kafka refused an idempotent producer ({type(error).__name__}): {fix}")
 
 
 def _error_text(error: KafkaError) -> str:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated, Final, Literal
 
-import msgspec
+from msgspec import field
 
 from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors.contract import Failed, missing_package
@@ -27,38 +27,32 @@ class RabbitMqOptions(PublisherOptions, frozen=True, kw_only=True):
     url: Annotated[
         str, "Servers, such as amqp://USER:PASSWORD@HOST:5672/VHOST or amqps://…. The first that answers is used."
     ]
-    user: Annotated[str, "The user, instead of the URL's."] = msgspec.field(name="userName", default="")
+    user: Annotated[str, "The user, instead of the URL's."] = field(name="userName", default="")
     password: Annotated[Secret, "The user's password, instead of the URL's."] = ""
     exchange: Annotated[str, "The exchange. None: the message goes straight to the queue."] = ""
-    queue: Annotated[str, "The queue; with an exchange, the routing key."] = msgspec.field(name="queue.name")
-    create: Annotated[bool, "Creates the queue if it doesn't exist."] = msgspec.field(
-        name="queue.create", default=False
-    )
-    durable: Annotated[bool, "The created queue survives a restart of RabbitMQ."] = msgspec.field(
+    queue: Annotated[str, "The queue; with an exchange, the routing key."] = field(name="queue.name")
+    create: Annotated[bool, "Creates the queue if it doesn't exist."] = field(name="queue.create", default=False)
+    durable: Annotated[bool, "The created queue survives a restart of RabbitMQ."] = field(
         name="queue.durable", default=False
     )
-    auto_delete: Annotated[bool, "The created queue is deleted after its last consumer."] = msgspec.field(
+    auto_delete: Annotated[bool, "The created queue is deleted after its last consumer."] = field(
         name="queue.auto_delete", default=False
     )
-    exclusive: Annotated[bool, "The created queue is deleted at the end of the run."] = msgspec.field(
+    exclusive: Annotated[bool, "The created queue is deleted at the end of the run."] = field(
         name="queue.exclusive", default=False
     )
-    body: Annotated[str, "The message."] = msgspec.field(name="message.body", default="")
-    encoded: Annotated[str, "The message in base64, instead of message.body."] = msgspec.field(
+    body: Annotated[str, "The message."] = field(name="message.body", default="")
+    encoded: Annotated[str, "The message in base64, instead of message.body."] = field(
         name="message.base64Body", default=""
     )
-    content_type: Annotated[str, "The message's content type."] = msgspec.field(
+    content_type: Annotated[str, "The message's content type."] = field(
         name="message.content_type", default="text/plain"
     )
-    delivery_mode: Annotated[Literal["0", "1", "2"], "2: the message survives a restart in a durable queue."] = (
-        msgspec.field(name="message.delivery_mode", default="0")
+    delivery_mode: Annotated[Literal["0", "1", "2"], "2: the message survives a restart in a durable queue."] = field(
+        name="message.delivery_mode", default="0"
     )
-    message_id: Annotated[str, "The message's id. None: a random one."] = msgspec.field(
-        name="message.messageId", default=""
-    )
-    headers: Annotated[dict[str, str], "The message's headers."] = msgspec.field(
-        name="message.headers", default_factory=dict
-    )
+    message_id: Annotated[str, "The message's id. None: a random one."] = field(name="message.messageId", default="")
+    headers: Annotated[dict[str, str], "The message's headers."] = field(name="message.headers", default_factory=dict)
     mandatory: Annotated[bool, "Whether the run fails if no queue gets the message."] = True
 
     def __post_init__(self) -> None:
@@ -79,9 +73,8 @@ class RabbitMqOptions(PublisherOptions, frozen=True, kw_only=True):
         try:
             return base64.b64decode(self.encoded, validate=True) if self.encoded else self.body.encode()
         except ValueError as error:
-            raise ValueError(
-                f"message.base64Body: is not base64 ({error}): encode the message, or write message.body"
-            ) from None
+            fix = "encode the message, or write message.body"
+            raise ValueError(f"message.base64Body: is not base64 ({error}): {fix}") from None
 
 
 class RabbitMq(Publisher[RabbitMqOptions]):
@@ -98,10 +91,7 @@ class RabbitMq(Publisher[RabbitMqOptions]):
             channel = await connection.channel(on_return_raises=True)
             if options.create:
                 await channel.declare_queue(
-                    options.queue,
-                    durable=options.durable,
-                    auto_delete=options.auto_delete,
-                    exclusive=options.exclusive,
+                    options.queue, durable=options.durable, auto_delete=options.auto_delete, exclusive=options.exclusive
                 )
             self.known = MAYBE
             await self._publish(await channel.get_exchange(exchange, ensure=False))
@@ -116,26 +106,24 @@ class RabbitMq(Publisher[RabbitMqOptions]):
     async def _publish(self, exchange: AbstractExchange) -> None:
         from aio_pika import DeliveryMode, Message
 
-        options = self.options
         message = Message(
-            options.message(),
-            headers=dict(options.headers),
-            content_type=options.content_type,
-            delivery_mode=DeliveryMode.PERSISTENT if options.delivery_mode == "2" else DeliveryMode.NOT_PERSISTENT,
-            message_id=options.message_id or None,
+            self.options.message(),
+            headers=dict(self.options.headers),
+            content_type=self.options.content_type,
+            delivery_mode=DeliveryMode.PERSISTENT if self.options.delivery_mode == "2" else DeliveryMode.NOT_PERSISTENT,
+            message_id=self.options.message_id or None,
         )
-        await exchange.publish(message, options.queue, mandatory=options.mandatory)
+        await exchange.publish(message, self.options.queue, mandatory=self.options.mandatory)
 
     async def _connect(self, url: str) -> AbstractConnection:
         from aio_pika import connect
         from pamqp.exceptions import PAMQPException
         from yarl import URL
 
-        options = self.options
         address = URL(url)
-        if options.user:
-            address = address.with_user(options.user).with_password(options.password)
-        tls = options.tls() if address.scheme == "amqps" else None
+        if self.options.user:
+            address = address.with_user(self.options.user).with_password(self.options.password)
+        tls = self.options.tls() if address.scheme == "amqps" else None
         try:
             connection = await connect(address, timeout=self.patience, ssl_context=tls)
         except ConnectionError as error:

@@ -13,12 +13,12 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Mapping, Sequence
-from typing import Annotated, Any, Final, Literal, TypeAlias, TypeVar, cast, get_args, get_origin, get_type_hints
+from collections.abc import Mapping
+from typing import Annotated, Any, Final, Literal, TypeAlias, cast, get_args, get_origin, get_type_hints
 
 import msgspec
 
-from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption
+from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption, Problems
 from dkronpy.core.values.units import SECOND, format_duration, format_size
 
 Duration: TypeAlias = Annotated[float, OptionType.DURATION]
@@ -35,7 +35,6 @@ PrivateKey: TypeAlias = Annotated[str, OptionType.KEY]
 
 _MIN_MASKED_CHARS: Final = 4
 """Shorter secrets aren't masked in error messages, because they would match parts of ordinary words."""
-_T = TypeVar("_T", bound="Options")
 
 
 class Options(msgspec.Struct, frozen=True, kw_only=True):
@@ -54,10 +53,8 @@ _OPTION_TYPES: Final[Mapping[object, OptionType]] = {
 
 
 def described(options: type[Options]) -> tuple[PluginOption, ...]:
-    """Describe the options of a class, with inherited options last. Raises TypeError for a field of an unsupported
-    type."""
+    """Describe the options of a class, with inherited options last. Raises TypeError for an unsupported type."""
     hints = get_type_hints(options, include_extras=True)
-
     classes = [base for base in options.__mro__ if issubclass(base, Options)]
 
     def depth(field: msgspec.structs.FieldInfo) -> int:
@@ -102,9 +99,7 @@ def describe(name: str, plugin: type[Any], package: str = "") -> PluginDescripti
     return PluginDescription(name, inspect.getdoc(plugin) or "", described(plugin.Options), package)
 
 
-def read_options(
-    name: str, plugin: type[Any], path: str, config: Mapping[str, str]
-) -> tuple[Any, Sequence[tuple[str, str]]]:
+def read_options(name: str, plugin: type[Any], path: str, config: Mapping[str, str]) -> tuple[Any, Problems]:
     """Parse a plug-in's options from `config`, ignoring unknown keys. Return (the options, []), or (None, the
     problems). A problem is (a field below `path`, a message that names the fix). Secrets are masked in the messages."""
     description = describe(name, plugin)
@@ -118,11 +113,8 @@ def read_options(
     return options, problems
 
 
-def _instantiate(
-    options: type[_T], values: Mapping[str, Any], path: str
-) -> tuple[_T | None, Sequence[tuple[str, str]]]:
-    """Create the options from parsed values. A ValueError of `__post_init__` becomes a problem, as in
-    `read_options`."""
+def _instantiate(options: type[Options], values: Mapping[str, Any], path: str) -> tuple[Options | None, Problems]:
+    """Create the options from parsed values. A ValueError of `__post_init__` becomes a problem."""
     names = {field.encode_name: field.name for field in msgspec.structs.fields(options)}
     try:
         return options(**{names[name]: value for name, value in values.items()}), []

@@ -1,11 +1,9 @@
-"""Finds and registers the plug-ins of installed packages that deliver alerts (notifiers) or handle output
-(processors)."""
+"""Finds and registers the installed plug-ins that deliver alerts (notifiers) or handle output (processors)."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from functools import partial
-from importlib.metadata import EntryPoint
 from typing import Any, Final, NamedTuple
 
 from dkronpy.core.options import processors
@@ -18,8 +16,6 @@ AnyPlugin = Plugin[Any]
 
 
 class PluginKind(NamedTuple):
-    """A kind of plug-in."""
-
     base: type[AnyPlugin]
     known: PluginRegistry
     """The registry against which jobs or alert channels are validated."""
@@ -40,7 +36,7 @@ KINDS: Final = {
 def learn() -> None:
     """Register the installed notifiers and processors in this process, and log each one that can't be used."""
     for kind, (base, registry, _, reserved_names) in KINDS.items():
-        for name, entry in _find_entry_points(kind).items():
+        for name, entry in offered(f"dkronpy.{kind}s").items():
             try:
                 if name in reserved_names:
                     raise BrokenError("dkronpy has its own")
@@ -50,13 +46,9 @@ def learn() -> None:
                 report(f"{kind} {name} can't be used: {error}")
 
 
-def _find_entry_points(kind: str) -> Mapping[str, EntryPoint]:
-    return offered(f"dkronpy.{kind}s")
-
-
 def find(kind: str, name: str) -> type[AnyPlugin]:
     """Return the class of a plug-in. Raises BrokenError."""
-    entry = _find_entry_points(kind).get(name)
+    entry = offered(f"dkronpy.{kind}s").get(name)
     if entry is None:
         raise BrokenError(f"this server has no {kind} {name}: install its package on every server")
     return load(entry, KINDS[kind].base)

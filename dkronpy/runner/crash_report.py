@@ -25,8 +25,7 @@ def describe_exception(error: BaseException, mask: Callable[[str], str] | None =
 
 
 def describe_exit(code: int | None) -> str:
-    """Describe the end of a runner that left no message. `code` is its exit code or negative signal number, if that is
-    known."""
+    """Describe the end of a runner that left no message, from its exit code or negative signal number, if known."""
     if code is None:
         return "it left no message, so it was probably killed"
     return f"it exited with code {code}" if code >= 0 else f"it was ended by signal {-code}, {signal_name(-code)}"

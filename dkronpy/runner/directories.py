@@ -34,7 +34,6 @@ log = logging.getLogger(__name__)
 
 _YAML_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 MAX_DIRECTORIES_PER_JOB: Final = 100
-"""How many non-empty directories each job keeps."""
 _EXECUTION_DIRECTORY_PATTERN: Final = re.compile(r"[0-9]+-[0-9]+-.*", re.DOTALL)
 """Matches the name of an execution's directory. Other entries belong to the job, and are never deleted."""
 MAX_RETURN_DATA_BYTES: Final = 8000
@@ -48,7 +47,6 @@ class RunDirectories:
     data_dir: Path
 
     def job_path(self, job: str) -> Path:
-        """Return the parent directory of a job's executions."""
         return self.data_dir / "runs" / job
 
     def execution_path(self, key: ExecutionKey) -> Path:
@@ -73,17 +71,14 @@ class RunDirectories:
         """Remove an ended execution's directory if it is empty. Returns whether it remains."""
         try:
             self.execution_path(key).rmdir()
-        except FileNotFoundError:
-            return False
         except OSError as error:
-            if error.errno != errno.ENOTEMPTY:
+            if error.errno not in (errno.ENOTEMPTY, errno.ENOENT):
                 log.warning("can't remove an execution's directory: %s", error, extra={"job": key[0]})
-            return True
+            return error.errno != errno.ENOENT
         return False
 
     def prune(self, job: str, in_use: Collection[str]) -> None:
-        """Delete a job's directories, except for the newest and the names `in_use`. This may take long, so don't call
-        it in the event loop."""
+        """Delete a job's directories, except for the newest and those `in_use`. This is too slow for the event loop."""
         try:
             names = os.listdir(self.job_path(job))
             runs = sorted(filter(_EXECUTION_DIRECTORY_PATTERN.fullmatch, names), key=_chronological_key)
@@ -158,7 +153,6 @@ def _open_as_owner(directory: Path) -> Generator[int]:
 
 
 def _chronological_key(name: str) -> tuple[int, int, str]:
-    """Return a key that sorts the directories of executions from the oldest to the newest."""
     group, attempt, node = name.split("-", 2)
     return int(group), int(attempt), node
 
@@ -196,16 +190,14 @@ class OutputFile:
     """Writes `output.txt` while an execution runs. A problem with the file never stops the execution."""
 
     def __init__(self, directory: Path) -> None:
-        """Open the file in a run's directory, or create it. Raises OSError, also if the job has put something else in
-        its place."""
-        path = directory / _OUTPUT_FILE_NAME
+        """Open or create the file. Raises OSError, also if the job has put something else in its place."""
+        self._path = directory / _OUTPUT_FILE_NAME
         flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
-        self._path = path
-        self._fd = os.open(path, flags, 0o644)
+        self._fd = os.open(self._path, flags, 0o644)
         status = os.fstat(self._fd)
         if not stat.S_ISREG(status.st_mode) or status.st_nlink != 1 or status.st_uid != os.geteuid():
             self.close()
-            raise FileExistsError(errno.EEXIST, "the job has replaced the file", str(path))
+            raise FileExistsError(errno.EEXIST, "the job has replaced the file", str(self._path))
         os.fchmod(self._fd, 0o644)  # whatever the umask: the job may run as another user
         self.size = status.st_size
         self._leased = False

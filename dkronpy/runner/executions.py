@@ -7,19 +7,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
-from dkronpy.core.model.nodes.messages import (
-    Dispatch,
-    ExecutionEnded,
-    ExecutionKey,
-    ExecutionStarted,
-    ExecutionStatus,
-    OutputGrew,
-)
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.common_cause import find_common_cause
 from dkronpy.core.model.runs.execution import RECALLED_ERROR, State
 from dkronpy.core.options.executors import HostedConfig, parse_executor_config
@@ -27,26 +20,15 @@ from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.units import HOUR
+from dkronpy.runner import journal
 from dkronpy.runner.crash_report import describe_exception, describe_runner_death, read_cause
 from dkronpy.runner.directories import RunDirectories, read_return_data
 from dkronpy.runner.http import HttpJobClient, HttpOutcome
-from dkronpy.runner.journal import (
-    MAX_ERROR_CHARS,
-    RESERVED_BYTES_PER_EXECUTION,
-    Accepted,
-    Acked,
-    AcknowledgedExecutions,
-    Exited,
-    Finished,
-    JournalRecord,
-    Opened,
-    Spawned,
-    Stopping,
-)
+from dkronpy.runner.journal import MAX_ERROR_CHARS, RESERVED_BYTES_PER_EXECUTION, JournalRecord, Spawned, Stopping
 from dkronpy.runner.local_execution import LocalExecution, StartQueue
-from dkronpy.runner.protocol import ALREADY_STARTED_REASON, UNWRITABLE_REASON
+from dkronpy.runner.protocol import ALREADY_STARTED_REASON, UNWRITABLE_REASON, EventHandler
 from dkronpy.runner.secret_values import KEY_VARIABLE, SecretMask, encrypt_secrets, fill_in_secrets
-from dkronpy.runner.shell import build_executor_command
+from dkronpy.runner.shell import Launcher, build_executor_command
 from dkronpy.runner.spool import MAX_INLINE_BYTES, Spool, format_note, spool_name
 from dkronpy.runner.supervisor import ExecutionListener, ProcessSupervisor
 from dkronpy.runner.system.process import read_boot_id
@@ -62,22 +44,15 @@ _OUTPUT_EVENT_INTERVAL_SECONDS: Final = 0.25
 class ExecutionManager(ExecutionListener):
     """Holds the unacknowledged executions, and remembers acknowledged executions so that none starts twice."""
 
-    def __init__(
-        self,
-        spool: Spool,
-        takeover: RunnerTakeover,
-        emit: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None],
-        environment: Mapping[str, str],
-    ) -> None:
+    def __init__(self, spool: Spool, takeover: RunnerTakeover, emit: EventHandler, env: Mapping[str, str]) -> None:
         """Take over the executions of dead runners. `emit` receives the events for the agent. The jobs' processes
-        inherit `environment`. Raises OSError."""
+        inherit `env`. Raises OSError."""
         self._spool = spool
         self._emit = emit
         self._loop = asyncio.get_running_loop()
         self._journal = takeover.journal
         self._pending_records: list[JournalRecord] = []
-        """Records that are not in the journal yet."""
-        self._acknowledged = AcknowledgedExecutions(_ACKNOWLEDGED_RETENTION_NS)
+        self._acknowledged = journal.AcknowledgedExecutions(_ACKNOWLEDGED_RETENTION_NS)
         self._executions: dict[str, LocalExecution] = {}
         self._in_earlier_runners: dict[str, ExecutionKey] = {}
         """The executions that earlier, still living runners had when this runner started."""
@@ -85,8 +60,8 @@ class ExecutionManager(ExecutionListener):
         self._boot_id = read_boot_id()
         self._directories = RunDirectories(spool.path.parent)
         death_cause = read_cause(spool.path, delete=True)
-        self._supervisor = ProcessSupervisor(self, environment, spool.id, self._directories, death_cause)
-        self._queue = StartQueue(self._start, self._supervisor.reap, self._supervisor.poll)
+        self.supervisor = ProcessSupervisor(self, Launcher(env, self._directories), spool.id, death_cause)
+        self._queue = StartQueue(self._start, self.supervisor.reap, self.supervisor.poll)
         self._http = HttpJobClient()
         for records in takeover.earlier_runners.values():
             remaining = find_unacknowledged(records, self._acknowledged)
@@ -94,25 +69,10 @@ class ExecutionManager(ExecutionListener):
         self._recover(takeover.records, death_cause)
 
     @property
-    def is_idle(self) -> bool:
-        """Whether every execution is acknowledged."""
-        return not self._executions
-
-    def list_statuses(self) -> list[ExecutionStatus]:
-        """Return the status of every unacknowledged execution."""
-        return [
-            ExecutionStatus(
-                execution.key,
-                execution.spawned.at if execution.spawned else None,
-                execution.output.size,
-                execution.ended,
-                execution.accepted.ends_with_agent,
-            )
-            for execution in self._executions.values()
-        ]
+    def unacknowledged(self) -> Collection[LocalExecution]:
+        return self._executions.values()
 
     def mask_secrets(self, text: str) -> str:
-        """Return the text with the secrets of all executions masked."""
         for execution in self._executions.values():
             if (mask := execution.output.mask) is not None:
                 text = mask.mask_text(text) or text  # a mask that doesn't know its secrets leaves nothing
@@ -155,7 +115,7 @@ class ExecutionManager(ExecutionListener):
 
     def kill(self, key: ExecutionKey, *, force: bool = False) -> bool:
         """Stop an execution, and return whether it was running or about to start. `force` skips the grace period."""
-        self._supervisor.poll()  # it may have ended by itself
+        self.supervisor.poll()  # it may have ended by itself
         execution = self._executions.get(spool_name(key))
         if execution is None or execution.finished is not None:
             return False
@@ -166,21 +126,17 @@ class ExecutionManager(ExecutionListener):
             self.on_stopping(execution, Stopping(execution.id, State.KILLED, reason, time.monotonic_ns()))
             execution.http_task.cancel()
         else:
-            self._supervisor.stop(execution, State.KILLED, reason, 0 if force else execution.accepted.grace)
+            self.supervisor.stop(execution, State.KILLED, reason, 0 if force else execution.accepted.grace)
         return True
 
     def ack(self, keys: Sequence[ExecutionKey]) -> None:
-        """Delete the output and results of these executions if they have ended. They stay known, so they can't start
-        again."""
-        self._supervisor.poll()  # or the compaction below would lose exits that are not handled yet
-        done = [
-            execution
-            for execution in map(self._executions.get, map(spool_name, keys))
-            if execution is not None and execution.finished is not None
-        ]
+        """Delete the output and results of each of these executions that has ended. It can't start again."""
+        self.supervisor.poll()  # or the compaction below would lose exits that are not handled yet
+        known = filter(None, map(self._executions.get, map(spool_name, keys)))
+        done = [execution for execution in known if execution.finished is not None]
         now = time.time_ns()
         self._acknowledged.add({each.id: each.finished.ended.state for each in done if each.finished is not None}, now)
-        self._record(Acked(now, [execution.id for execution in done]))
+        self._record(journal.Acked(now, [execution.id for execution in done]))
         self.flush_journal()
         for execution in done:
             del self._executions[execution.id]
@@ -201,12 +157,7 @@ class ExecutionManager(ExecutionListener):
 
     async def close(self) -> None:
         """Leave the processes and the journal to the next runner."""
-        tasks = [
-            task
-            for each in self._executions.values()
-            for task in (each.user_lookup, each.http_task)
-            if task is not None
-        ]
+        tasks = [task for each in self.unacknowledged for task in (each.user_lookup, each.http_task) if task]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -214,18 +165,15 @@ class ExecutionManager(ExecutionListener):
         self.flush_journal()
         self._journal.close()
 
-    async def discard_leftover_output(self) -> None:
-        """Read and discard the output of processes that were left behind, until all of them have closed it."""
-        await self._supervisor.discard_leftover_output()
-
     def on_started(self, execution: LocalExecution, spawned: Spawned) -> None:
         execution.spawned = spawned
         self._record(spawned)
         self._emit(ExecutionStarted(execution.key, spawned.at, spawned.main.pid if spawned.main else 0))
 
     def on_stopping(self, execution: LocalExecution, stopping: Stopping) -> None:
-        execution.stopping = msgspec.structs.replace(stopping, error=stopping.error[:MAX_ERROR_CHARS])
+        execution.stopping = replace(stopping, error=stopping.error[:MAX_ERROR_CHARS])
         self._record(execution.stopping)
+        # The processes get their signal next, so the next runner must be able to read why.
         self.flush_journal()
 
     def on_output(self, execution: LocalExecution) -> None:
@@ -233,7 +181,7 @@ class ExecutionManager(ExecutionListener):
             self._loop.call_later(_OUTPUT_EVENT_INTERVAL_SECONDS, self._report_new_output)
         self._with_new_output.add(execution)
 
-    def on_exited(self, execution: LocalExecution, exited: Exited) -> None:
+    def on_exited(self, execution: LocalExecution, exited: journal.Exited) -> None:
         self._record(exited)
 
     def on_finished(
@@ -260,10 +208,11 @@ class ExecutionManager(ExecutionListener):
         if output.mask is not None:
             data = output.mask.mask_json(data)
             problem = output.mask.mask_text(problem)
+        has_cause = connect_error or state is State.FAILED
         execution.ended = ExecutionEnded(
             key=execution.key,
             state=state,
-            started=execution.spawned.at if execution.spawned else None,
+            started=execution.started_at,
             finished=execution.exited.at if execution.exited else time.time_ns(),
             exit_code=exit_code,
             error="; ".join(filter(None, (error, output.write_error, problem)))[:MAX_ERROR_CHARS],
@@ -273,17 +222,13 @@ class ExecutionManager(ExecutionListener):
             tail=output.inline_data,
             data=data,
             usage=execution.usage,
-            cause=_find_common_cause(execution, connect_error or error)
-            if connect_error or state is State.FAILED
-            else "",
+            cause=_find_common_cause(execution, connect_error or error) if has_cause else "",
             marks=output.encode_line_times(),
             unable=node_fault,
         )
         # The next runner can read return data from its file again, but couldn't mask the secrets in it.
         masked_data = data if output.mask is not None else ""
-        execution.finished = Finished(
-            execution.id, msgspec.structs.replace(execution.ended, tail=b"", data=masked_data)
-        )
+        execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=b"", data=masked_data))
         self._record(execution.finished)
         self._emit(execution.ended)
 
@@ -298,14 +243,14 @@ class ExecutionManager(ExecutionListener):
         return data_and_problem
 
     def _accept(self, name: str, dispatch: Dispatch) -> LocalExecution:
-        """Parse a dispatch into an execution. An invalid configuration is kept, and fails the execution at its
-        start."""
+        """Parse a dispatch into an execution. An invalid configuration fails the execution later, at its start."""
         encrypted_secrets = b""
         hosted = False
         try:
             dispatch, config = fill_in_secrets(dispatch, parse_executor_config(dispatch.executor, dispatch.config))
             if isinstance(config, HostedConfig):
-                hosted, (dispatch, config) = True, build_executor_command(dispatch, config)
+                hosted = True
+                dispatch, config = build_executor_command(dispatch, config)
         except ExecutorConfigError as error:
             config = error
         except Exception as error:  # otherwise the leader would send this dispatch to one runner after another
@@ -316,9 +261,9 @@ class ExecutionManager(ExecutionListener):
         is_shell = isinstance(config, ShellConfig)
         if secrets and is_shell:
             encrypted_secrets, key = encrypt_secrets(secrets)
-            dispatch = msgspec.structs.replace(dispatch, overrides={**dispatch.overrides, KEY_VARIABLE: key})
+            dispatch = replace(dispatch, overrides={**dispatch.overrides, KEY_VARIABLE: key})
             secrets += (key,)
-        accepted = Accepted(
+        accepted = journal.Accepted(
             id=name,
             key=dispatch.key,
             at=time.time_ns(),
@@ -352,11 +297,10 @@ class ExecutionManager(ExecutionListener):
             execution.pending_start = unstarted
             self._look_up_user(execution, config)
         else:
-            self._supervisor.start(execution, config, dispatch)
+            self.supervisor.start(execution, config, dispatch)
 
     def _look_up_user(self, execution: LocalExecution, config: ShellConfig) -> None:
-        """Look up the job's user in the background, so that other jobs can start, and then queue the execution
-        again."""
+        """Look up the job's user in the background, so that other jobs can start. Then queue the execution again."""
 
         def done(task: asyncio.Task[JobUser]) -> None:
             if not task.cancelled():  # `close` cancels it
@@ -393,10 +337,9 @@ class ExecutionManager(ExecutionListener):
         execution.http_task.add_done_callback(done)
 
     def _report_new_output(self) -> None:
-        grown = self._with_new_output
-        self._with_new_output = set()
-        for execution in grown:
+        for execution in self._with_new_output:
             self._emit(OutputGrew(execution.key, execution.output.size))
+        self._with_new_output.clear()
 
     def _record(self, record: JournalRecord) -> None:
         """Queue a record for the journal. All records of one iteration of the event loop are written together."""
@@ -406,7 +349,7 @@ class ExecutionManager(ExecutionListener):
 
     def _snapshot_records(self) -> Iterator[JournalRecord]:
         """Yield the records that a compacted journal must hold."""
-        yield Opened(self._boot_id, time.time_ns())
+        yield journal.Opened(self._boot_id, time.time_ns())
         yield from self._acknowledged.records()
         for execution in self._executions.values():
             yield from execution.records()
@@ -414,31 +357,29 @@ class ExecutionManager(ExecutionListener):
     def _recover(self, records: Iterable[JournalRecord], death_cause: str) -> None:
         """Restore the executions in the journals of dead runners, and adopt the processes that still run."""
         pending = find_unacknowledged(records, self._acknowledged)
-        self._record(Opened(self._boot_id, time.time_ns()))
+        self._record(journal.Opened(self._boot_id, time.time_ns()))
         # Delete output that was acknowledged but not yet deleted when the runner crashed.
         for name in set(self._spool.list_outputs()) - pending.keys() - self._in_earlier_runners.keys():
             self._spool.resume_output(name).remove()
-        self._executions = {
-            name: LocalExecution.resume(replayed, self._spool.resume_output(name)) for name, replayed in pending.items()
-        }
+        for name, replayed in pending.items():
+            self._executions[name] = LocalExecution.resume(replayed, self._spool.resume_output(name))
         for execution in self._executions.values():
             if execution.accepted.output_file and execution.finished is None:
                 execution.output.copy_to(self._directories.execution_path(execution.key))
             if execution.finished is not None:
                 ended = execution.finished.ended
                 inline = len(execution.output.inline_data) == ended.size <= MAX_INLINE_BYTES
-                execution.ended = msgspec.structs.replace(ended, tail=execution.output.inline_data) if inline else ended
+                execution.ended = replace(ended, tail=execution.output.inline_data) if inline else ended
                 if execution.accepted.directory and not execution.accepted.secrets:
                     data, _ = read_return_data(self._directories.execution_path(execution.key))
-                    execution.ended = msgspec.structs.replace(execution.ended, data=data)
+                    execution.ended = replace(execution.ended, data=data)
                 execution.output.close()
             elif execution.accepted.process:
-                self._supervisor.adopt(execution, same_boot=pending[execution.id].boot_id == self._boot_id)
+                self.supervisor.adopt(execution, same_boot=pending[execution.id].boot_id == self._boot_id)
             else:
-                self.on_finished(
-                    execution, State.LOST, error=f"{describe_runner_death(death_cause)} during the request"
-                )
-        self._supervisor.poll()
+                error = f"{describe_runner_death(death_cause)} during the request"
+                self.on_finished(execution, State.LOST, error=error)
+        self.supervisor.poll()
         self.flush_journal()
 
 

@@ -23,7 +23,7 @@ from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.values.go_pattern import Pattern
 from dkronpy.core.values.units import format_duration
 from dkronpy.runner.http_progress import RequestProgress, create_tracked_socket, describe_connect_error
-from dkronpy.util.files.text import FileVersion, file_version
+from dkronpy.util.files.text import file_version
 from dkronpy.util.net.proxies import proxy_middleware
 from dkronpy.util.net.requests import MAX_HEADER_BYTES, verbatim_url, verbatim_url_middleware
 from dkronpy.util.threads import DaemonThreadPool
@@ -59,9 +59,8 @@ class HttpJobClient:
         timeout = asyncio.timeout(config.timeout / 1e9 or None)
         stall: list[str] = []
         # The timeout closes the connection. This timer fires just before that, and records how far the request got.
-        timer = asyncio.get_running_loop().call_at(
-            timeout.when() or math.inf, lambda: stall.extend(progress.describe_stall())
-        )
+        loop = asyncio.get_running_loop()
+        timer = loop.call_at(timeout.when() or math.inf, lambda: stall.extend(progress.describe_stall()))
         try:
             async with timeout:
                 status, body = await self._exchange(config, progress, write)
@@ -70,9 +69,8 @@ class HttpJobClient:
                 phase, connect_error = stall
                 text = f"no complete response within {format_duration(config.timeout)}: {phase}"
                 return HttpOutcome(State.TIMED_OUT, text, text, connect_error)
-            text = (
-                f"{config.method} {_shorten_url(config.display_url or config.url)}: {progress.describe_failure(error)}"
-            )
+            url = _shorten_url(config.display_url or config.url)
+            text = f"{config.method} {url}: {progress.describe_failure(error)}"
             return HttpOutcome(State.FAILED, text, text, describe_connect_error(error))
         finally:
             timer.cancel()
@@ -84,15 +82,14 @@ class HttpJobClient:
     ) -> tuple[int, bytearray]:
         """Return the status, and as much of the body as `expectBody` needs."""
         body = bytearray()
+        proxy = () if config.bypass_proxy else (proxy_middleware,)
         async with self._get_session().request(
             config.method,
             verbatim_url(config.url),
             headers=_build_headers(config),
             data=config.body.encode() or None,
             ssl=await _get_tls_context(config),
-            middlewares=(verbatim_url_middleware, progress.track)
-            if config.bypass_proxy
-            else (verbatim_url_middleware, proxy_middleware, progress.track),
+            middlewares=(verbatim_url_middleware, *proxy, progress.track),
             trace_request_ctx={"progress": progress},
         ) as response:
             if config.debug:
@@ -152,8 +149,7 @@ def _fail_on_invalid_chunk(response: aiohttp.ClientResponse) -> Generator[None]:
 
 
 def _build_headers(config: HttpConfig) -> tuple[tuple[str, str], ...]:
-    """Return the job's headers. Add a missing Content-Type if the body is a JSON object or list: many servers need
-    it."""
+    """Return the job's headers. Add a missing Content-Type for a JSON object or list, because many servers need it."""
     if any(name.lower() == "content-type" for name, _ in config.headers):
         return config.headers
     try:
@@ -213,14 +209,13 @@ async def _get_tls_context(config: HttpConfig) -> ssl.SSLContext:
 def _current_tls_context(verify: bool, pem: str, paths: tuple[str, str, str]) -> ssl.SSLContext:
     # The versions are part of the cache key, so that a renewed certificate is loaded.
     versions = tuple(file_version(path) if path else None for path in paths)
-    return _cached_tls_context(verify, pem, *paths, versions)
+    return _cached_tls_context(verify, pem, paths, versions)
 
 
 @lru_cache(maxsize=64)
-def _cached_tls_context(
-    verify: bool, pem: str, certificate: str, key: str, authorities: str, _versions: tuple[FileVersion, ...]
-) -> ssl.SSLContext:
+def _cached_tls_context(verify: bool, pem: str, paths: tuple[str, str, str], _versions: object) -> ssl.SSLContext:
     """Return the same context for the same files, because aiohttp pools connections by context."""
+    certificate, key, authorities = paths
     context = client_context("the server", TlsFiles(authorities or None, certificate or None, key or None), pem)
     if not verify:
         context.check_hostname = False

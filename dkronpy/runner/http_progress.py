@@ -5,22 +5,19 @@ from __future__ import annotations
 import re
 import socket
 import ssl
+from collections.abc import Iterator
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import aiohttp
 from aiohttp import http_exceptions
+from yarl import URL
 
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.proxies import explain_proxy_error
 from dkronpy.util.net.requests import MAX_HEADER_BYTES
 from dkronpy.util.tls.outgoing import explain_connection_error
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from yarl import URL
 
 _CONTROL_CHARACTER_PATTERN: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _sockets: Final = ContextVar[list[socket.socket]]("sockets")
@@ -47,7 +44,6 @@ class RequestProgress:
         self._response: aiohttp.ClientResponse | None = None
         self._new_sockets: list[socket.socket] = []
         self.headers_sent = False
-        """Whether the request's headers have been sent."""
 
     async def track(self, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
         """Send a request, and record its progress. This must be the last aiohttp middleware."""
@@ -62,9 +58,7 @@ class RequestProgress:
         try:
             self._response = await send(request)
         except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
-            if (
-                self._new_sockets and self.headers_sent
-            ):  # a connection from the pool may have been closed before the request
+            if self._new_sockets and self.headers_sent:  # a pooled connection may have closed before the request
                 raise _ConnectionDroppedError from error
             raise
         return self._response
@@ -141,25 +135,23 @@ class RequestProgress:
         return ""
 
     def _describe_parse_error(self, error: BaseException) -> str:
-        peer = self._peer
         # aiohttp wraps the parser's error, so the innermost cause is the most exact one.
         errors = [cause for cause in _iter_causes(error) if isinstance(cause, aiohttp.http.HttpProcessingError)]
         match errors[-1] if errors else None:
             case None:
                 return ""
             case http_exceptions.ContentEncodingError():
-                return f"the body from {peer} can't be decompressed as its Content-Encoding says"
+                return f"the body from {self._peer} can't be decompressed as its Content-Encoding says"
             case http_exceptions.ContentLengthError() | http_exceptions.TransferEncodingError() if self._response:
-                return f"the body from {peer} breaks off after {self._format_received()}"
+                return f"the body from {self._peer} breaks off after {self._format_received()}"
             case http_exceptions.LineTooLong():
-                return f"the answer of {peer} has a header of more than {MAX_HEADER_BYTES} bytes"
+                return f"the answer of {self._peer} has a header of more than {MAX_HEADER_BYTES} bytes"
             case http_exceptions.BadStatusLine():
-                return f"{peer} does not answer in HTTP: check the port, and whether it needs https://"
+                return f"{self._peer} does not answer in HTTP: check the port, and whether it needs https://"
             case other:
-                return f"the answer of {peer} is not valid HTTP: {other.message.partition(':')[0].strip()[:80]}"
+                return f"the answer of {self._peer} is not valid HTTP: {other.message.partition(':')[0].strip()[:80]}"
 
     def _describe_broken_connection(self, error: BaseException) -> str:
-        peer = self._peer
         if isinstance(error, aiohttp.ClientConnectorCertificateError):
             error = error.certificate_error
         elif isinstance(error, aiohttp.ClientConnectorError):
@@ -169,15 +161,15 @@ class RequestProgress:
             return f"no TLS with {self._server}: {_describe_tls_error(tls)}"
         if isinstance(error, aiohttp.ServerDisconnectedError):
             when = "without an answer" if isinstance(error.message, str) else "in the middle of the headers"
-            return f"{peer} closed the connection {when}{self._certificate_hint()}"
+            return f"{self._peer} closed the connection {when}{self._certificate_hint()}"
         if not isinstance(error, OSError | aiohttp.ClientConnectionError) or self._request is None:
             return ""
         why = explain_connection_error(error) if isinstance(error, OSError) else "it closed the connection"
         if not self.headers_sent and self._request.is_ssl():
-            return f"no TLS with {peer}: {why}"
+            return f"no TLS with {self._peer}: {why}"
         if self._response is not None:
-            return f"the body from {peer} breaks off after {self._format_received()}: {why}"
-        return f"the connection to {peer} broke before an answer: {why}{self._certificate_hint()}"
+            return f"the body from {self._peer} breaks off after {self._format_received()}: {why}"
+        return f"the connection to {self._peer} broke before an answer: {why}{self._certificate_hint()}"
 
     def _certificate_hint(self) -> str:
         """In TLS 1.3, a server checks the client's certificate after the handshake, and may just hang up."""
@@ -194,8 +186,7 @@ def describe_connect_error(error: BaseException) -> str:
 
 
 def _describe_invalid_request(error: BaseException) -> str:
-    """Explain why the request can't be sent. aiohttp has no exception types for most cases, so its texts are
-    matched."""
+    """Explain why the request can't be sent. aiohttp lacks exception types for most cases, so its texts are matched."""
     if isinstance(error, UnicodeError | aiohttp.InvalidURL):
         return "the host is not a valid name or address: correct the URL"
     if "Cannot combine AUTHORIZATION" in str(error):

@@ -74,8 +74,7 @@ class Accepted(msgspec.Struct, frozen=True, tag="accepted", array_like=True):
     secrets: bytes = b""
     """The execution's secrets, encrypted with a key that only its processes have."""
     hosted: bool = False
-    """Whether the process is an executor, such as `docker`, which needs time to stop the remote work that it
-    started."""
+    """Whether the process is an executor, such as `docker`, which needs time to stop its remote work."""
 
 
 class Spawned(msgspec.Struct, frozen=True, tag="spawned", array_like=True):
@@ -124,9 +123,8 @@ class Acked(msgspec.Struct, frozen=True, tag="acked", array_like=True):
 
 
 class AckedFingerprints(msgspec.Struct, frozen=True, tag="remembered", array_like=True):
-    """Replaces `Acked` records in a compacted journal. `prints` holds sorted fingerprints (see
-    `AcknowledgedExecutions`), 8 bytes each in the machine's byte order. `newest` is the time of the last
-    acknowledgement."""
+    """Replaces `Acked` records in a compacted journal. `prints` holds the sorted fingerprints of
+    `AcknowledgedExecutions`, 8 bytes each in native byte order. `newest` is the time of the last acknowledgement."""
 
     newest: TimeNs
     prints: bytes
@@ -139,8 +137,7 @@ _decoder: Final = msgspec.msgpack.Decoder(JournalRecord)
 
 
 class Journal:
-    """The journal file. A record survives a crash once it is appended, and a power failure after
-    `wait_until_durable`."""
+    """The journal file. An appended record survives a crash, and after `wait_until_durable` also a power failure."""
 
     def __init__(self, path: Path) -> None:
         """Open or create the journal. Raises OSError, or ValueError if the file isn't a journal."""
@@ -158,6 +155,7 @@ class Journal:
             sync_directory(path.parent)
         elif header != _FILE_HEADER:
             raise ValueError(f"{path} is not a journal that this release can read")
+        # `replay` moves the end behind the last record, so it must be called before the first `append`.
         self._end = len(_FILE_HEADER)
         self._append_count = self._synced_count = 0
         self._allocated = os.fstat(self._fd).st_size
@@ -195,10 +193,8 @@ class Journal:
         self._synced_count = self._append_count
 
     async def wait_until_durable(self) -> None:
-        """Wait until all records appended so far are on the disk. Concurrent callers share one fdatasync.
-
-        Raises: OSError. After that the content of the disk is unknown, so the journal accepts no more records.
-        """
+        """Wait until all records appended so far are on the disk. Concurrent callers share one fdatasync. Raises
+        OSError. After that the content of the disk is unknown, so the journal accepts no more records."""
         target = self._append_count
         while self._synced_count < target:
             if self._syncing is None:

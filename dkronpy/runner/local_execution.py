@@ -5,28 +5,24 @@ from __future__ import annotations
 import asyncio
 import signal
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from types import FrameType
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from dkronpy.runner.journal import Exited, Finished, Spawned, Stopping
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey
+from dkronpy.core.model.runs.execution import Usage
+from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.options.options import ExecutorConfigError
+from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.values.units import TimeNs
+from dkronpy.runner.http import HttpOutcome
+from dkronpy.runner.journal import Accepted, Exited, Finished, JournalRecord, Spawned, Stopping
 from dkronpy.runner.secret_values import HideAllMask
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey
-    from dkronpy.core.model.runs.execution import Usage
-    from dkronpy.core.options.http import HttpConfig
-    from dkronpy.core.options.options import ExecutorConfigError
-    from dkronpy.core.options.shell import ShellConfig
-    from dkronpy.runner.http import HttpOutcome
-    from dkronpy.runner.journal import Accepted, JournalRecord
-    from dkronpy.runner.spool import SpoolOutput
-    from dkronpy.runner.system.process import MainProcess
-    from dkronpy.runner.system.users import JobUser
-    from dkronpy.runner.takeover import ReplayedExecution
+from dkronpy.runner.spool import SpoolOutput
+from dkronpy.runner.system.process import MainProcess
+from dkronpy.runner.system.users import JobUser
+from dkronpy.runner.takeover import ReplayedExecution
 
 
 @dataclass(eq=False, repr=False)  # asyncio logs the arguments of a failed callback, and a dispatch holds secrets.
@@ -87,31 +83,32 @@ class LocalExecution:
     def main(self) -> MainProcess | None:
         return self.spawned.main if self.spawned else None
 
+    @property
+    def started_at(self) -> TimeNs | None:
+        return self.spawned.at if self.spawned else None
+
     def records(self) -> Iterator[JournalRecord]:
-        """Yield the records that a compacted journal must hold."""
-        for record in (self.accepted, self.spawned, self.stopping, self.exited, self.finished):
-            if record is not None:
-                yield record
+        """Return the records that a compacted journal must hold."""
+        return filter(None, (self.accepted, self.spawned, self.stopping, self.exited, self.finished))
 
 
 _START_BATCH_SECONDS: Final = 0.005  # After starting jobs for this long, the event loop may handle messages.
 _MAX_POLL_DELAY_SECONDS: Final = 0.1
 
 
+@dataclass
 class StartQueue:
-    """Calls `start` for each queued execution, in order. Starting has priority over other work, so that many jobs that
+    """Calls `_start` for each queued execution, in order. Starting has priority over other work, so that many jobs that
     are due in the same second all start on time.
 
-    Between batches of starts, the queue only calls `reap`, which collects exit codes. The slower `poll` also handles
-    output and results. It is called when the queue is empty, every 0.1 s until then, and whenever a process ends
-    later."""
+    Between batches of starts, the queue only calls `_reap`, which collects exit codes. The slower `_poll` also handles
+    output and results. It runs every 0.1 s until the queue is empty, once more then, and at each later exit."""
 
-    def __init__(
-        self, start: Callable[[LocalExecution], None], reap: Callable[[], None], poll: Callable[[], None]
-    ) -> None:
-        self._start = start
-        self._reap = reap
-        self._poll = poll
+    _start: Callable[[LocalExecution], None]
+    _reap: Callable[[], None]
+    _poll: Callable[[], None]
+
+    def __post_init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._waiting: deque[LocalExecution] = deque()
         self._next_poll_at = 0.0
@@ -121,7 +118,6 @@ class StartQueue:
         signal.siginterrupt(signal.SIGCHLD, False)
 
     def add(self, executions: Collection[LocalExecution]) -> None:
-        """Start these executions soon."""
         if executions and not self._waiting:
             self._next_poll_at = self._loop.time() + _MAX_POLL_DELAY_SECONDS
             self._loop.call_soon(self._start_batch)

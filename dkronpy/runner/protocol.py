@@ -9,18 +9,13 @@ import logging
 import socket
 import struct
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Final, TypeAlias, cast
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import (
-    Dispatch,
-    ExecutionEnded,
-    ExecutionKey,
-    ExecutionStarted,
-    ExecutionStatus,
-    OutputGrew,
-)
+from dkronpy.core.model.nodes import messages
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionKey, ExecutionStatus
 from dkronpy.runner.slots import RunnerSlot
 
 log = logging.getLogger(__name__)
@@ -39,8 +34,7 @@ SUPPORTED_VERSIONS: Final = (1,)
 MAX_MESSAGE_BYTES: Final = 256 << 20
 
 ALREADY_STARTED_REASON: Final = "known already: it was started, and nothing starts twice"
-"""The reason for rejecting a dispatch whose execution has started before. Agents compare this text, so it can't
-change."""
+"""The reason for rejecting a dispatch that has started before. Agents compare this text, so it can't change."""
 
 SHUTTING_DOWN_REASON: Final = "the runner was told to end: send it to its successor"
 """The reason for rejecting a dispatch while the runner only finishes the executions that it has. Agents and later
@@ -51,6 +45,9 @@ UNWRITABLE_REASON: Final = "can't be written"
 execution has never started."""
 
 _LENGTH_PREFIX_BYTES: Final = 4
+
+ExecutionEvent: TypeAlias = messages.ExecutionStarted | messages.OutputGrew | messages.ExecutionEnded
+EventHandler: TypeAlias = Callable[[ExecutionEvent], None]
 
 
 class RunnerHello(msgspec.Struct, frozen=True, tag="hello", array_like=True):
@@ -76,8 +73,7 @@ class Incompatible(msgspec.Struct, frozen=True, tag="refused", array_like=True):
 
 
 class RunnerStart(msgspec.Struct, frozen=True, tag="start", array_like=True):
-    """Starts executions. The reply comes once the dispatches (`orders`) are on the disk, and lists the rejected
-    ones."""
+    """Starts executions. The reply comes once the dispatches (`orders`) are on the disk, and lists any rejections."""
 
     call: int
     orders: list[Dispatch]
@@ -110,7 +106,7 @@ class RunnerReply(msgspec.Struct, frozen=True, tag="reply", array_like=True):
 class RunnerEvents(msgspec.Struct, frozen=True, tag="events", array_like=True):
     """Events of executions, oldest first."""
 
-    events: list[ExecutionStarted | OutputGrew | ExecutionEnded]
+    events: list[ExecutionEvent]
 
 
 FromAgent: TypeAlias = RunnerHello | RunnerStart | RunnerKill | RunnerAck
@@ -124,19 +120,17 @@ def negotiate_version(peer_versions: tuple[int, ...]) -> int | None:
     return max(set(SUPPORTED_VERSIONS) & set(peer_versions), default=None)
 
 
+@dataclass(eq=False, repr=False)
 class MessageSocket(asyncio.Protocol):
-    """One end of a connection. `incoming` is the union of the message types that it accepts. Any other message, or one
+    """One end of a connection. `_incoming` is the union of the accepted message types. Any other message, or one
     longer than `MAX_MESSAGE_BYTES`, ends the connection."""
 
-    def __init__(
-        self,
-        incoming: object,
-        on_message: Callable[[MessageSocket, object], None],
-        on_closed: Callable[[MessageSocket], None],
-    ) -> None:
-        self._decoder = msgspec.msgpack.Decoder(incoming)
-        self._on_message = on_message
-        self._on_closed = on_closed
+    _incoming: object
+    _on_message: Callable[[MessageSocket, object], None]
+    _on_closed: Callable[[MessageSocket], None]
+
+    def __post_init__(self) -> None:
+        self._decoder = msgspec.msgpack.Decoder(self._incoming)
         self._buffer = bytearray()
         self._transport: asyncio.Transport | None = None
 
@@ -176,7 +170,6 @@ class MessageSocket(asyncio.Protocol):
 
     @property
     def unsent_bytes(self) -> int:
-        """Bytes that the other side has not read yet."""
         return 0 if self._transport is None else self._transport.get_write_buffer_size()
 
     def send(self, message: FromAgent | FromRunner) -> None:
@@ -227,16 +220,15 @@ class RunnerConnection:
         self._channel = MessageSocket(FromRunner, self._on_message, self._on_closed)
         self._greeting: asyncio.Future[RunnerWelcome | Incompatible] = self._loop.create_future()
         # Events can arrive before `listen` is called, so they are buffered.
-        self._early_events: list[ExecutionStarted | OutputGrew | ExecutionEnded] = []
-        self._on_event: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None] = self._early_events.append
+        self._early_events: list[ExecutionEvent] = []
+        self._on_event: EventHandler = self._early_events.append
         self._on_lost: Callable[[], None] = lambda: None
         self._calls: dict[int, asyncio.Future[RunnerReply]] = {}
         self._call_ids = itertools.count(1)
 
     @classmethod
     async def open(cls, slot: RunnerSlot) -> RunnerConnection:
-        """Connect to the runner that holds this slot. Raises: OSError if it doesn't answer; RunnerError if it rejects
-        the connection."""
+        """Connect to the slot's runner. Raises OSError if it doesn't answer, and RunnerError if it rejects us."""
         connection = cls(slot)
         with slot.socket_address() as address:
             transport, _ = await connection._loop.create_unix_connection(lambda: connection._channel, address)
@@ -244,11 +236,8 @@ class RunnerConnection:
         await connection._handshake()
         return connection
 
-    def listen(
-        self, on_event: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None], on_lost: Callable[[], None]
-    ) -> None:
-        """Call `on_event` for every event since the handshake, in order. Call `on_lost` once if the connection ends
-        without `close`."""
+    def listen(self, on_event: EventHandler, on_lost: Callable[[], None]) -> None:
+        """Pass on all events since the handshake, in order. Call `on_lost` if the connection ends without `close`."""
         self._on_event = on_event
         self._on_lost = on_lost
         for event in self._early_events:
@@ -282,7 +271,8 @@ class RunnerConnection:
             raise RunnerError(f"the runner of {self.slot.path} doesn't answer") from None
         if isinstance(greeting, Incompatible):
             raise RunnerError(greeting.reason)
-        self.spool_id, self.initial_executions = greeting.spool, tuple(greeting.executions)
+        self.spool_id = greeting.spool
+        self.initial_executions = tuple(greeting.executions)
 
     def _on_message(self, _channel: MessageSocket, message: object) -> None:
         match message:

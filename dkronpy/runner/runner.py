@@ -9,27 +9,16 @@ import os
 import signal
 import socket
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, ExecutionStatus, OutputGrew
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStatus
+from dkronpy.runner import protocol
 from dkronpy.runner.crash_report import describe_exception, record_cause
 from dkronpy.runner.executions import ExecutionManager
-from dkronpy.runner.protocol import (
-    SHUTTING_DOWN_REASON,
-    FromAgent,
-    Incompatible,
-    MessageSocket,
-    RunnerAck,
-    RunnerEvents,
-    RunnerHello,
-    RunnerKill,
-    RunnerReply,
-    RunnerStart,
-    RunnerWelcome,
-    negotiate_version,
-)
+from dkronpy.runner.protocol import ExecutionEvent, FromAgent, MessageSocket, RunnerHello, RunnerReply, RunnerStart
 from dkronpy.runner.spool import Spool
 from dkronpy.runner.takeover import RunnerTakeover
 
@@ -53,7 +42,7 @@ class Runner:
         self._spool = spool
         self._loop = asyncio.get_running_loop()
         self._agents: set[MessageSocket] = set()
-        self._events: list[ExecutionStarted | OutputGrew | ExecutionEnded] = []
+        self._events: list[ExecutionEvent] = []
         self._flush_timer: asyncio.TimerHandle | None = None
         self._flushed_at = 0.0
         self._start_tasks: set[asyncio.Task[None]] = set()
@@ -75,9 +64,8 @@ class Runner:
             listener.bind(address)
         # From Python 3.13 on, `create_unix_server` unlinks its address on close. That address goes through
         # /proc/self/fd, and would name another file by then.
-        self._listener = await self._loop.create_server(
-            lambda: MessageSocket(FromAgent, self._on_message, self._on_closed), sock=listener
-        )
+        accept = partial(MessageSocket, FromAgent, self._on_message, self._on_closed)
+        self._listener = await self._loop.create_server(accept, sock=listener)
         for signum in (signal.SIGTERM, signal.SIGINT):
             self._loop.add_signal_handler(signum, self._begin_shutdown)
         self._loop.add_signal_handler(signal.SIGHUP, lambda: None)
@@ -95,10 +83,10 @@ class Runner:
         for agent in self._agents:
             agent.close()
         self._slot.unlock()
-        if self._executions.is_idle:  # otherwise the next runner takes over the processes and their output
+        if not self._executions.unacknowledged:  # otherwise the next runner takes over the processes and their output
             for signum in (signal.SIGTERM, signal.SIGINT):
                 self._loop.remove_signal_handler(signum)
-            await self._executions.discard_leftover_output()
+            await self._executions.supervisor.discard_leftover_output()
         log.info("runner %d ends", os.getpid())
 
     def _on_message(self, agent: MessageSocket, message: object) -> None:
@@ -112,9 +100,9 @@ class Runner:
                 task = self._loop.create_task(self._start(agent, message))
                 self._start_tasks.add(task)
                 task.add_done_callback(self._on_start_done)
-            case RunnerKill():
+            case protocol.RunnerKill():
                 agent.send(RunnerReply(message.call, done=self._executions.kill(message.key, force=message.force)))
-            case RunnerAck():
+            case protocol.RunnerAck():
                 self._executions.ack(message.keys)
                 agent.send(RunnerReply(message.call))
                 self._exit_if_idle()
@@ -122,20 +110,34 @@ class Runner:
                 raise AssertionError(message)
 
     def _welcome(self, agent: MessageSocket, hello: RunnerHello) -> None:
-        version = negotiate_version(hello.versions)
+        version = protocol.negotiate_version(hello.versions)
         if version is None:
-            agent.send(Incompatible(f"this runner supports none of the protocol versions {hello.versions}"))
+            agent.send(protocol.Incompatible(f"this runner supports none of the protocol versions {hello.versions}"))
             agent.close()
             return
         # The welcome already reflects the pending events, so the new agent must not get them again.
         self._flush()
-        agent.send(RunnerWelcome(version, self._spool.id, os.getpid(), _limit_output(self._executions.list_statuses())))
+        agent.send(protocol.RunnerWelcome(version, self._spool.id, os.getpid(), self._list_statuses()))
         self._agents.add(agent)
         self._idle_timer.cancel()
 
+    def _list_statuses(self) -> list[ExecutionStatus]:
+        """Describe the unacknowledged executions, with at most `_MAX_WELCOME_OUTPUT_BYTES` of output in total."""
+        remaining_bytes = _MAX_WELCOME_OUTPUT_BYTES
+        statuses: list[ExecutionStatus] = []
+        for each in self._executions.unacknowledged:
+            ended = each.ended
+            if ended is not None:
+                remaining_bytes -= len(ended.tail)
+                if remaining_bytes < 0:
+                    ended = msgspec.structs.replace(ended, tail_start=ended.size, tail=b"")
+            status = ExecutionStatus(each.key, each.started_at, each.output.size, ended, each.accepted.ends_with_agent)
+            statuses.append(status)
+        return statuses
+
     async def _start(self, agent: MessageSocket, message: RunnerStart) -> None:
         if self._shutting_down:
-            rejected = [(dispatch.key, SHUTTING_DOWN_REASON) for dispatch in message.orders]
+            rejected = [(dispatch.key, protocol.SHUTTING_DOWN_REASON) for dispatch in message.orders]
         else:
             rejected = await self._executions.start(message.orders)
         agent.send(RunnerReply(message.call, rejected))
@@ -161,7 +163,7 @@ class Runner:
             self._agents.remove(agent)
             self._exit_if_idle()
 
-    def _emit(self, event: ExecutionStarted | OutputGrew | ExecutionEnded) -> None:
+    def _emit(self, event: ExecutionEvent) -> None:
         """Queue an event for the next batch. A result is sent at once, unless a batch has just been sent."""
         self._events.append(event)
         now = self._loop.time()
@@ -185,7 +187,7 @@ class Runner:
         # The journal comes first, so that the next runner knows everything that an agent has seen.
         self._executions.flush_journal()
         for agent in list(self._agents):
-            agent.send(RunnerEvents(events))
+            agent.send(protocol.RunnerEvents(events))
             if agent.unsent_bytes > _MAX_UNREAD_BYTES:
                 log.warning("disconnected an agent: it left %d bytes unread", agent.unsent_bytes)
                 agent.abort()
@@ -196,7 +198,7 @@ class Runner:
 
     def _exit_if_idle(self) -> None:
         self._idle_timer.cancel()
-        if self._executions.is_idle and not self._start_tasks and (self._shutting_down or not self._agents):
+        if not self._executions.unacknowledged and not self._start_tasks and (self._shutting_down or not self._agents):
             self._done.set()
         elif not self._agents:
             self._idle_timer = self._loop.call_later(_SPOOL_CHECK_INTERVAL_SECONDS, self._check_spool)
@@ -207,17 +209,3 @@ class Runner:
         else:
             log.error("the spool was deleted, so no agent can connect any more: jobs continue without a runner")
             self._done.set()
-
-
-def _limit_output(statuses: list[ExecutionStatus]) -> list[ExecutionStatus]:
-    """Return the statuses with at most `_MAX_WELCOME_OUTPUT_BYTES` of output in total."""
-    remaining_bytes = _MAX_WELCOME_OUTPUT_BYTES
-    shortened: list[ExecutionStatus] = []
-    for status in statuses:
-        ended = status.ended
-        if ended is not None:
-            remaining_bytes -= len(ended.tail)
-            if remaining_bytes < 0:
-                ended = msgspec.structs.replace(ended, tail_start=ended.size, tail=b"")
-        shortened.append(msgspec.structs.replace(status, ended=ended))
-    return shortened

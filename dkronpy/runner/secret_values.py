@@ -27,6 +27,7 @@ from dkronpy.util.net.requests import verbatim_url
 
 MIN_MASKED_CHARS: Final = 4
 _REPLACEMENT_BYTES: Final = b"***"
+_URL_SAFE_BASE64_TABLE: Final = bytes.maketrans(b"+/", b"-_")
 _JSON_SCALAR_PATTERN: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[^"\[\]{}:,]+')
 """Matches a string, a number, true, false or null in compact JSON."""
 
@@ -55,7 +56,8 @@ class SecretMask:
                 parts += data[position:start], _REPLACEMENT_BYTES
             position = max(position, stop)
         parts.append(data[position:end])
-        self._pending, self._masked_prefix = data[end:], max(position - end, 0)
+        self._pending = data[end:]
+        self._masked_prefix = max(position - end, 0)
         return b"".join(parts)
 
     def mask_text(self, text: str) -> str:
@@ -133,9 +135,6 @@ def _iter_encodings(secret: str) -> Iterator[bytes]:
         yield core.translate(_URL_SAFE_BASE64_TABLE)
 
 
-_URL_SAFE_BASE64_TABLE: Final = bytes.maketrans(b"+/", b"-_")
-
-
 # ---- Gives secrets to an execution. After a crash, the next runner must mask them, too. So the runner's journal holds
 # them encrypted, with a key that only the execution's processes have, in an environment variable.
 
@@ -146,12 +145,10 @@ _Config: TypeAlias = ShellConfig | HttpConfig | HostedConfig
 
 def fill_in_secrets(dispatch: Dispatch, config: _Config) -> tuple[Dispatch, _Config]:
     """Return the dispatch and its configuration with the secrets filled in. An executor that runs in its own process
-    fills them in itself. The returned dispatch's `secrets` hold every text to mask. Raises ConfigError."""
+    fills them in itself. The returned dispatch's `secrets` hold every text to mask. Raises ExecutorConfigError."""
     if missing := dispatch.secret_names - dispatch.secrets.keys():
-        names = ", ".join(sorted(missing))
-        raise ExecutorConfigError(
-            [("secrets", f"the leader has not sent {names}: its version is too old, so upgrade it")]
-        )
+        problem = f"the leader has not sent {', '.join(sorted(missing))}: its version is too old, so upgrade it"
+        raise ExecutorConfigError([("secrets", problem)])
     if not dispatch.secrets or isinstance(config, HostedConfig):
         return dispatch, config
     secrets = dispatch.secrets
@@ -173,20 +170,18 @@ def fill_in_secrets(dispatch: Dispatch, config: _Config) -> tuple[Dispatch, _Con
 
 def _fill_url(template: str, secrets: Mapping[str, str]) -> tuple[str, list[str]]:
     """Return the URL with the values of its secrets, and the forms in which a server may send them back. In the login
-    and after `=`, a value is escaped; elsewhere it may be several parts of the URL. Raises ConfigError."""
+    and after `=`, a value is escaped; elsewhere it may be several parts of the URL. Raises ExecutorConfigError."""
     values = {name: secrets[name].strip() for name in find_secret_names(template)}
     escaped = {name: quote(value, safe=":") for name, value in values.items()}
-    url = fill_placeholders(
-        _LOGIN_OR_VALUE_PATTERN.sub(lambda part: fill_placeholders(part[0], escaped), template), values
-    )
+    partly_filled = _LOGIN_OR_VALUE_PATTERN.sub(lambda part: fill_placeholders(part[0], escaped), template)
+    url = fill_placeholders(partly_filled, values)
     try:
         forms = [form for value in values.values() for form in _list_url_forms(value)]
         return validate_http_url(url), [*escaped.values(), *forms]
     except ValueError:  # its message has the URL
         fix = " or ".join(f"dkron secret set {name}" for name in values)
-        raise ExecutorConfigError(
-            [("executor_config.url", f"is not a URL with its secrets: correct it with {fix}")]
-        ) from None
+        problem = f"is not a URL with its secrets: correct it with {fix}"
+        raise ExecutorConfigError([("executor_config.url", problem)]) from None
 
 
 def _list_url_forms(secret: str) -> tuple[str, ...]:

@@ -21,7 +21,6 @@ from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.options.executors import HostedConfig
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.times import format_epoch_seconds
-from dkronpy.core.values.units import TimeNs
 from dkronpy.runner import command
 from dkronpy.runner.child import PACKAGE_ROOT, module_command
 from dkronpy.runner.command import NotStartedError
@@ -33,35 +32,18 @@ from dkronpy.runner.spool import SpoolOutput
 from dkronpy.runner.system import process
 from dkronpy.runner.system.libc import create_memory_file
 from dkronpy.runner.system.mounts import Mounts, touches_drive
+from dkronpy.runner.system.process import SpawnedChild, UnixAccount
 from dkronpy.runner.system.users import JobUser
 
-# ---- The environment variables of a job's process.
-#
-# They come from these sources, and later ones win: the runner's environment, the node's facts about the execution, the
-# leader's and the cluster's variables (the dispatch's `env`), the job, the trigger.
-
-
-def build_environment(
-    config: ShellConfig, dispatch: Dispatch, inherited: Mapping[str, str], identity: Mapping[str, str], now: TimeNs
-) -> dict[str, str]:
-    """Return the environment of an execution that starts `now`. `identity` has the variables of its user."""
-    base = {"PATH": inherited.get("PATH") or "/usr/bin:/bin"} if config.clean_env else inherited
-    return {
-        **base,
-        **identity,
-        "PWD": config.cwd or "/",
-        "START_TIME": format_epoch_seconds(now),
-        **merge_job_variables(config, dispatch),
-    }
+# ---- The arguments and environment variables of a job's process.
 
 
 def merge_job_variables(config: ShellConfig, dispatch: Dispatch) -> dict[str, str]:
-    """Return the variables that the servers, the job and the trigger set."""
+    """Return the variables of the servers, the job and the trigger. Later sources win, and all override the node's."""
     return {**dispatch.env, **config.env, **dispatch.overrides}
 
 
 def build_argv(config: ShellConfig, dispatch: Dispatch) -> tuple[str, ...]:
-    """Return the command and its arguments."""
     if not config.append_run:
         return config.argv
     return (*config.argv, job_name(dispatch), execution_id(dispatch.group, dispatch.attempt, dispatch.node))
@@ -72,16 +54,9 @@ def job_name(dispatch: Dispatch) -> str:
     return dispatch.env.get("JOB_NAME", dispatch.job)
 
 
-def build_directory_variables(
-    config: ShellConfig, dispatch: Dispatch, directory: Path, data_dir: Path
-) -> dict[str, str]:
+def _directory_variables(config: ShellConfig, dispatch: Dispatch, directory: Path, data_dir: Path) -> dict[str, str]:
     """Return the variables of an execution with its own directory."""
-    variables = {
-        "CI": "true",
-        "RUN_DIR": str(directory),
-        "JOB_DIR": str(directory.parent),
-        "DATA_DIR": str(data_dir),
-    }
+    variables = {"CI": "true", "RUN_DIR": str(directory), "JOB_DIR": str(directory.parent), "DATA_DIR": str(data_dir)}
     if config.jenkins_env:
         execution = execution_id(dispatch.group, dispatch.attempt, dispatch.node)
         variables |= {
@@ -120,15 +95,17 @@ class Launcher:
 
     def launch(
         self, config: ShellConfig, dispatch: Dispatch, login: JobUser, mark: str, output: SpoolOutput
-    ) -> process.SpawnedChild:
+    ) -> SpawnedChild:
         """Start the command, with `mark` in its environment to identify its processes. Raises NotStartedError."""
-        env = build_environment(config, dispatch, self._base_env, login.variables, time.time_ns())
+        base = {"PATH": self._base_env.get("PATH") or "/usr/bin:/bin"} if config.clean_env else self._base_env
+        variables = merge_job_variables(config, dispatch)
+        start_time = format_epoch_seconds(time.time_ns())
+        env = {**base, **login.variables, "PWD": config.cwd or "/", "START_TIME": start_time, **variables}
         cwd = config.cwd
         preferred = ""
         if config.run_dir:
             directory = self._make_directory(dispatch, login.account, output if config.output_file else None)
-            variables = merge_job_variables(config, dispatch)
-            env |= build_directory_variables(config, dispatch, directory, self._directories.data_dir) | variables
+            env |= _directory_variables(config, dispatch, directory, self._directories.data_dir) | variables
             if not cwd:
                 cwd = str(directory)
                 preferred = variables.get("PWD", "")
@@ -137,7 +114,7 @@ class Launcher:
         start = _SpawnRequest(build_argv(config, dispatch), env, cwd, preferred, config.payload, login.account)
         may_hang = _may_hang(start, self._mounts.network_drives())
         if login.account is None or not os.geteuid():
-            return _spawn_via_script(start, self._base_env) if may_hang else _spawn_directly(start)
+            return _spawn_via_script(start, self._base_env, None) if may_hang else _spawn_directly(start)
         # A runner that isn't root may lack access to the user's files, so the child finds its directory and program.
         try:
             if not config.cwd:  # except for the run's directory, which the user can't reach by its path
@@ -149,9 +126,7 @@ class Launcher:
         finally:
             os.chdir("/")
 
-    def _make_directory(
-        self, dispatch: Dispatch, account: process.UnixAccount | None, output: SpoolOutput | None
-    ) -> Path:
+    def _make_directory(self, dispatch: Dispatch, account: UnixAccount | None, output: SpoolOutput | None) -> Path:
         """Create the run's directory, with a copy of the `output` if that is given. Raises NotStartedError."""
         try:
             directory = self._directories.create(dispatch.key)
@@ -175,7 +150,7 @@ class _SpawnRequest(NamedTuple):
     preferred: str
     """A working directory that replaces `cwd` if it exists."""
     payload: bytes | None
-    account: process.UnixAccount | None
+    account: UnixAccount | None
 
 
 def _open_input(payload: bytes | None) -> int:
@@ -192,15 +167,12 @@ def _open_input(payload: bytes | None) -> int:
     return fd
 
 
-def _spawn_directly(start: _SpawnRequest) -> process.SpawnedChild:
+def _spawn_directly(start: _SpawnRequest) -> SpawnedChild:
     stdin = _open_input(start.payload)
     try:
-        command.change_directory(
-            start.cwd, start.preferred, start.env
-        )  # the new process inherits the runner's directory
-        return process.spawn(
-            command.find_program(start.argv[0], start.env), start.argv, start.env, stdin, start.account
-        )
+        command.change_directory(start.cwd, start.preferred, start.env)  # the new process inherits this directory
+        path = command.find_program(start.argv[0], start.env)
+        return process.spawn(path, start.argv, start.env, stdin, start.account)
     except (OSError, ValueError, subprocess.SubprocessError) as error:
         raise command.explain_start_error(error, start.argv[0]) from error
     finally:
@@ -208,7 +180,7 @@ def _spawn_directly(start: _SpawnRequest) -> process.SpawnedChild:
         os.chdir("/")
 
 
-def _spawn_as_user(start: _SpawnRequest) -> process.SpawnedChild:
+def _spawn_as_user(start: _SpawnRequest) -> SpawnedChild:
     """Fork, and let the child find its directory and program as the job's user. Popen hides the exceptions of the
     child, so the child writes the reason for a failure to an in-memory file."""
 
@@ -236,9 +208,7 @@ def _spawn_as_user(start: _SpawnRequest) -> process.SpawnedChild:
         os.close(stdin)
 
 
-def _spawn_via_script(
-    start: _SpawnRequest, base: Mapping[str, str], account: process.UnixAccount | None = None
-) -> process.SpawnedChild:
+def _spawn_via_script(start: _SpawnRequest, base: Mapping[str, str], account: UnixAccount | None) -> SpawnedChild:
     """Start the command through the script in `command.py`, as `account`. The job's variables could disturb Python, so
     the script's own environment only gets the two that a later runner needs to adopt the process."""
     env = {**base, **{name: start.env[name] for name in (process.MARK_VARIABLE, KEY_VARIABLE) if name in start.env}}
@@ -274,6 +244,10 @@ def _may_hang(start: _SpawnRequest, drives: Set[str]) -> bool:
 _ECHO_COMMAND: Final = (sys.executable, "-S", "-c", "import posix; posix.write(1, posix.read(0, 100))")
 """A command that copies its input to its output. Python is the only program that every node has."""
 _TEST_PAYLOAD: Final = b"started"
+_SELF_TEST_ERROR: Final = (
+    "a test process did not run ({reason}), so no job would: check the agent's limits and its seccomp profile, "
+    "and that the C library is glibc 2.27, musl 1.2 or newer"
+)
 
 
 def run_self_test(base: Mapping[str, str]) -> None:
@@ -287,16 +261,9 @@ def run_self_test(base: Mapping[str, str]) -> None:
             os.waitpid(child.main.pid, 0)
     except Exception as error:
         reason = str(error) if isinstance(error, NotStartedError) else describe_exception(error)
-        raise _self_test_error(reason) from error
+        raise RunnerError(_SELF_TEST_ERROR.format(reason=reason)) from error
     if _TEST_PAYLOAD not in output:  # the loader may add warnings
-        raise _self_test_error(f"its output was {output[-200:]!r}")
-
-
-def _self_test_error(reason: str) -> RunnerError:
-    return RunnerError(
-        f"a test process did not run ({reason}), so no job would: check the agent's limits and its seccomp profile, "
-        "and that the C library is glibc 2.27, musl 1.2 or newer"
-    )
+        raise RunnerError(_SELF_TEST_ERROR.format(reason=f"its output was {output[-200:]!r}"))
 
 
 # ---- Executors that have a process of their own: how the runner starts it.

@@ -11,17 +11,15 @@ import select
 import time
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.runner.directories import OutputFile
 from dkronpy.runner.secret_values import SecretMask
 from dkronpy.runner.slots import list_slots
-
-if TYPE_CHECKING:
-    from dkronpy.core.model.nodes.messages import ExecutionKey
 
 log = logging.getLogger(__name__)
 
@@ -87,8 +85,6 @@ def output_directory(spool: Path, name: str) -> str:
 
 
 class Spool:
-    """The spool directory."""
-
     def __init__(self, path: Path) -> None:
         """Open the spool, or create it. Raises: OSError."""
         self.path = path
@@ -102,10 +98,8 @@ class Spool:
         return os.listdir(self.path / "out")
 
     def create_output(self, name: str, *, processed: bool = False) -> SpoolOutput:
-        """Return the output of a new execution."""
-        return SpoolOutput(
-            output_directory(self.path, name), max_segments=MAX_SEGMENTS_WITH_PROCESSORS if processed else MAX_SEGMENTS
-        )
+        max_segments = MAX_SEGMENTS_WITH_PROCESSORS if processed else MAX_SEGMENTS
+        return SpoolOutput(output_directory(self.path, name), max_segments=max_segments)
 
     def resume_output(self, name: str) -> SpoolOutput:
         """Return the output of an execution that another runner started."""
@@ -146,7 +140,6 @@ class SpoolOutput:
         self._at_line_start = True
         self._marks: OutputMarks | None = OutputMarks()
         self.size = 0
-        """Bytes written in total."""
         self.tail = b""
         """The last `MAX_INLINE_BYTES` bytes, also if the disk had no room for them."""
         self.write_error = ""
@@ -228,8 +221,7 @@ class SpoolOutput:
         self._write((b"" if self._at_line_start else b"\n") + format_note(text))
 
     def sha256(self) -> str:
-        """Return the SHA-256 of all bytes written, in hex. Empty if this runner can't know: part of the output was
-        dropped before it took over."""
+        """Return the SHA-256 of all output in hex, or "" if a part was dropped before this runner took over."""
         return self._hash.hexdigest() if self._hash_is_complete else ""
 
     def encode_line_times(self) -> bytes:
@@ -270,9 +262,8 @@ class SpoolOutput:
                 data = os.read(pipe, limit)
                 self.append(data)
                 return len(data)
-            moved = os.splice(
-                pipe, self._open_segment(), min(self._free_bytes, limit), offset_dst=self.size - self._segment_start
-            )
+            segment = self._open_segment()
+            moved = os.splice(pipe, segment, min(self._free_bytes, limit), offset_dst=self.size - self._segment_start)
         except BlockingIOError:
             return 0  # another process has read the bytes
         except OSError as error:

@@ -10,8 +10,9 @@ import logging
 import os
 import signal
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol
 
@@ -21,7 +22,6 @@ from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.crash_report import describe_exception, describe_runner_death, signal_name
-from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.journal import Exited, Spawned, Stopping
 from dkronpy.runner.local_execution import LocalExecution
 from dkronpy.runner.secret_values import KEY_VARIABLE, restore_mask
@@ -59,7 +59,7 @@ _NODE_FAULT_ERRNOS: Final = frozenset(
 
 
 class ExecutionListener(Protocol):
-    """Receives the events of executions."""
+    """Receives the events of executions. Its implementation, `ExecutionManager`, imports this module."""
 
     def on_started(self, execution: LocalExecution, spawned: Spawned) -> None: ...
 
@@ -67,11 +67,9 @@ class ExecutionListener(Protocol):
 
     def on_stopping(self, execution: LocalExecution, stopping: Stopping) -> None:
         """The execution's processes are about to get a signal."""
-        ...
 
     def on_exited(self, execution: LocalExecution, exited: Exited) -> None:
         """The main process has ended, and what it has written is read."""
-        ...
 
     def on_finished(
         self,
@@ -84,6 +82,7 @@ class ExecutionListener(Protocol):
     ) -> None: ...
 
 
+@dataclass(eq=False, repr=False)
 class ProcessSupervisor:
     """Starts and watches processes, and reports to an `ExecutionListener`.
 
@@ -96,20 +95,15 @@ class ProcessSupervisor:
     writer short.
     """
 
-    def __init__(
-        self,
-        listener: ExecutionListener,
-        environment: Mapping[str, str],
-        spool_id: str,
-        directories: RunDirectories,
-        death_cause: str = "",
-    ) -> None:
-        """Every process inherits `environment`. `spool_id` identifies the runner's data directory. `death_cause` says
-        why the previous runner died, if that is known."""
-        self._lost_error = f"{describe_runner_death(death_cause)}, so it is unknown how the process ended"
-        self._listener = listener
-        self._launcher = Launcher(environment, directories)
-        self._spool_id = spool_id
+    _listener: ExecutionListener
+    _launcher: Launcher
+    _spool_id: str
+    """The id of the runner's data directory."""
+    _death_cause: str = ""
+    """Why the previous runner died, if that is known."""
+
+    def __post_init__(self) -> None:
+        self._lost_error = f"{describe_runner_death(self._death_cause)}, so it is unknown how the process ended"
         self._loop = asyncio.get_running_loop()
         self._readers = PipeWatcher()
         self._children: dict[int, LocalExecution] = {}
@@ -122,7 +116,6 @@ class ProcessSupervisor:
         self._with_output_file: set[LocalExecution] = set()
         """Executions whose output other processes can read as a file."""
         self._exit_code_tasks: set[asyncio.Task[int | None]] = set()
-        """The tasks that wait for the exit code of an adopted process."""
         self._discarded_pipes: set[int] = set()
         self._discarding_done = asyncio.Event()
         self._memory_check_scheduled = False
@@ -145,8 +138,7 @@ class ProcessSupervisor:
             reason = describe_exception(error, None if mask is None else mask.mask_text)
             self._listener.on_finished(execution, State.FAILED, None, f"can't start the command: {reason}")
             return
-        pid = child.main.pid
-        self._children[pid] = execution
+        self._children[child.main.pid] = execution
         execution.pipe = child.pipe
         self._listener.on_started(execution, self._make_spawned(execution, time.time_ns(), child.main, child.inode))
         self._watch(execution)
@@ -228,8 +220,8 @@ class ProcessSupervisor:
     def poll(self) -> None:
         """Handle the processes that have ended, and begin to read the output of newly started processes."""
         self.reap()
-        reaped = list(self._reaped)
-        self._reaped.clear()
+        reaped = self._reaped
+        self._reaped = []
         for execution, exited in reaped:
             execution.exited = exited
             self._on_main_exit(execution)
@@ -296,9 +288,8 @@ class ProcessSupervisor:
 
     def _read_rest(self, execution: LocalExecution) -> None:
         """Read everything that is in the pipe now. Close the pipe if no process has it open any more."""
-        if execution.pipe >= 0 and not execution.output.drain(
-            execution.pipe, fcntl.fcntl(execution.pipe, fcntl.F_GETPIPE_SZ)
-        ):
+        pipe = execution.pipe
+        if pipe >= 0 and not execution.output.drain(pipe, fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ)):
             self._drop_pipe(execution)
 
     def _drop_pipe(self, execution: LocalExecution) -> None:
@@ -339,7 +330,6 @@ class ProcessSupervisor:
         task.add_done_callback(done)
 
     def _record_adopted_exit(self, execution: LocalExecution, code: int | None) -> None:
-        """Handle the end of an adopted process."""
         execution.exited = Exited(execution.id, time.time_ns(), code, execution.usage)
         self._read_rest(execution)
         self._listener.on_exited(execution, execution.exited)
@@ -354,18 +344,15 @@ class ProcessSupervisor:
     def _wait_for_tree(self, execution: LocalExecution) -> None:
         """Let the remaining processes of a stopped execution run until its grace period ends, and then kill them."""
         main = execution.main
-        stopping = execution.stopping
-        exited = execution.exited
-        if main is None or stopping is None or exited is None:
+        if main is None or execution.stopping is None or execution.exited is None:
             return
-        grace_left = stopping.kill_at - time.monotonic_ns()
+        grace_left = execution.stopping.kill_at - time.monotonic_ns()
         mark = self._mark(execution)
-        own_pid = os.getpid()
         if grace_left <= 0:
             self._track_pids(execution, process.kill_process_tree(main, mark))
         # A zombie child of the runner counts, too: its resource usage is only known after `reap`.
         if grace_left > -_KILL_TIMEOUT_NS and any(
-            member.alive or member.parent == own_pid
+            member.alive or member.parent == os.getpid()
             for member in process.find_process_tree(process.list_processes(), main, mark)
         ):
             self._cancel_timer(execution)
@@ -454,11 +441,10 @@ class ProcessSupervisor:
         self.poll()  # so that a process that has just ended isn't reported as killed
         all_processes = process.list_processes()
         for execution in list(self._memory_limited):
-            main = execution.main
             limit = execution.accepted.memory
-            if main is None or execution.exited is not None:
+            if execution.main is None or execution.exited is not None:
                 continue
-            used = sum(member.rss for member in process.find_process_tree(all_processes, main))
+            used = sum(member.rss for member in process.find_process_tree(all_processes, execution.main))
             if used > limit:
                 error = f"used {used >> 10} KiB of memory, more than its mem_limit of {limit >> 10} KiB"
                 self.stop(execution, State.KILLED, error, 0)

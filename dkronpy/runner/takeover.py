@@ -9,24 +9,14 @@ import logging
 import os
 import signal
 from collections.abc import Generator, Iterable, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import State
 from dkronpy.runner import journal
-from dkronpy.runner.journal import (
-    RESERVED_BYTES_PER_EXECUTION,
-    Accepted,
-    Acked,
-    AckedFingerprints,
-    AcknowledgedExecutions,
-    Finished,
-    Journal,
-    JournalRecord,
-    Opened,
-)
+from dkronpy.runner.journal import Accepted, AcknowledgedExecutions, Finished, Journal, JournalRecord
 from dkronpy.runner.protocol import SHUTTING_DOWN_REASON, RunnerConnection
 from dkronpy.runner.slots import RunnerSlot, create_slot, list_slots
 
@@ -58,15 +48,15 @@ def find_unacknowledged(
     boot = ""
     for record in records:
         match record:
-            case Opened():
+            case journal.Opened():
                 boot = record.boot
             case Accepted():
                 executions.setdefault(record.id, ReplayedExecution(record, boot, []))
-            case Acked():
+            case journal.Acked():
                 states = {name: executions[name].state if name in executions else State.LOST for name in record.ids}
                 memory.add(states, record.at)
                 acknowledged.update(record.ids)
-            case AckedFingerprints():
+            case journal.AckedFingerprints():
                 memory.restore(record)
             case _:
                 executions[record.id].later_records.append(record)
@@ -161,8 +151,7 @@ async def _request_shutdown(slot: RunnerSlot) -> bool:
     Runners of the first release only react to TERM, and a second TERM makes them abandon their executions. So TERM is
     sent once, followed by a dispatch for an execution that the runner already has. The runner rejects that in any case,
     and its reason shows whether the TERM has arrived."""
-    runner = await RunnerConnection.open(slot)
-    try:
+    with closing(await RunnerConnection.open(slot)) as runner:
         if not runner.pid:
             raise OSError(f"the runner of {slot.path} is in another container: stop that container")
         if not runner.initial_executions:
@@ -175,8 +164,6 @@ async def _request_shutdown(slot: RunnerSlot) -> bool:
                 os.kill(runner.pid, signal.SIGTERM)
                 signalled = True
         return True
-    finally:
-        runner.close()
 
 
 def _merge_journals(free: Sequence[RunnerSlot]) -> tuple[Journal, list[JournalRecord]]:
@@ -186,10 +173,8 @@ def _merge_journals(free: Sequence[RunnerSlot]) -> tuple[Journal, list[JournalRe
     for slot in free[1:]:
         slot_records = list(journal.read_records(slot.journal)) if slot.journal.exists() else []
         if slot_records:
-            merged.append(
-                slot_records,
-                room=RESERVED_BYTES_PER_EXECUTION * len(find_unacknowledged(slot_records, AcknowledgedExecutions(0))),
-            )
+            unacknowledged = find_unacknowledged(slot_records, AcknowledgedExecutions(0))
+            merged.append(slot_records, room=journal.RESERVED_BYTES_PER_EXECUTION * len(unacknowledged))
             # The copy must be on the disk before the original is deleted.
             merged.sync()
             slot.journal.unlink()

@@ -47,11 +47,11 @@ _PendingEvent = tuple[str, AuditEvent]
 
 
 class AuditArchive:
-    """Queues and writes audit events. `target` is a path, `syslog` for the local daemon, or udp:// or
-    tcp://HOST:PORT."""
+    """Queues and writes audit events. `target` is a path, `syslog` (the local daemon), or udp:// or tcp://HOST:PORT."""
 
     def __init__(self, target: str, node: str, data_dir: Path) -> None:
         self._target = target
+        self._is_file = target != SYSLOG and "://" not in target
         self._node = node
         self._pending = deque[_PendingEvent]()
         self._pending_file = data_dir / PENDING_FILE_NAME
@@ -61,10 +61,6 @@ class AuditArchive:
         self._wakeup = asyncio.Event()
         self.fault: str | None = None
         """Why events can't be written now, if they can't."""
-
-    @property
-    def _is_file(self) -> bool:
-        return self._target != SYSLOG and "://" not in self._target
 
     def add(self, id: str, event: AuditEvent) -> None:
         if len(self._pending) >= MAX_PENDING_EVENTS:
@@ -152,8 +148,7 @@ class AuditArchive:
         return msgspec.json.encode({**msgspec.to_builtins(describe_audit_event(id, event)), "node": self._node})
 
     async def _append(self, batch: list[_PendingEvent]) -> None:
-        """Append events to the file. There is no timeout, because a hanging write may still succeed and must not be
-        repeated."""
+        """Append events to the file. A hanging write may still succeed, so it is neither timed out nor repeated."""
         fault_timer = asyncio.get_running_loop().call_later(WRITE_TIMEOUT_SECONDS, self._set_fault)
         try:
             await self._writer.run(_append, self._target, b"".join(self._encode(*each) + b"\n" for each in batch))
@@ -162,12 +157,11 @@ class AuditArchive:
 
     async def _send(self, batch: list[_PendingEvent]) -> None:
         with await connect_to_syslog("" if self._target == SYSLOG else self._target) as connection:
-            local = connection.family == socket.AF_UNIX
             for id, event in batch:
                 priority = _NOTICE_PRIORITY if event.was_allowed else _WARNING_PRIORITY
-                header = (
-                    f"{local_header(priority, _SYSLOG_TAG)}activity: " if local else _format_header(priority, event.at)
-                )
+                header = _format_header(priority, event.at)
+                if connection.family == socket.AF_UNIX:
+                    header = f"{local_header(priority, _SYSLOG_TAG)}activity: "
                 await send_lines(connection, header, [self._encode(id, event).decode()])
 
 
@@ -178,8 +172,7 @@ def _format_header(priority: int, at: TimeNs) -> str:
 
 
 def _append(path: str, data: bytes) -> None:
-    """Append all of the data or nothing. The file is opened each time, because it may have been rotated. Raises
-    OSError."""
+    """Append all of the data or nothing. Reopen the file each time, as it may have been rotated. Raises OSError."""
     file = _open(path)
     try:
         size = os.fstat(file).st_size

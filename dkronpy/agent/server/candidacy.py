@@ -6,58 +6,43 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 
-from dkronpy.cluster.config import Settings
+from dkronpy.agent.server.context import ServerContext
+from dkronpy.agent.server.storage import ServerStorage
 from dkronpy.cluster.election.claims import ClaimPolicy
 from dkronpy.cluster.election.election import Election, ElectionConnections, RaftMessage, describe_peers
 from dkronpy.cluster.election.leadership import Leadership, RunnableTerm
 from dkronpy.cluster.election.raft import TICK_INTERVAL_SECONDS
-from dkronpy.cluster.replication.server import Replication
-from dkronpy.cluster.rpc.channel import KeyProvider
-from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member, MemberStatus, Peer
 from dkronpy.core.model.records import Epoch
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
-from dkronpy.storage.store.contract import Store
+from dkronpy.storage.catalog.mirror import RecordChange, Versioned
 from dkronpy.util.tasks import start_critical_task
 
 
 class Candidacy:
     """Runs a server's election and leadership, and restarts both when the server moves to another store.
-
-    `replication` manages the embedded store, and is None with an external store. `unable` returns why this server can't
-    lead now, `begin` creates its term as leader, and `claims` decides when it may claim the lead."""
+    `why_ineligible` returns why this server can't lead now, and `claims` decides when it may claim the lead."""
 
     def __init__(
         self,
-        settings: Settings,
-        store: Store,
-        mirror: Mirror,
-        members: Callable[[], Sequence[Member]],
-        replication: Replication | None,
-        *,
-        unable: Callable[[], str | None],
-        begin: Callable[[Versioned[Epoch]], RunnableTerm],
+        context: ServerContext,
+        storage: ServerStorage,
+        why_ineligible: Callable[[], str | None],
+        create_term: Callable[[Versioned[Epoch]], RunnableTerm],
         claims: ClaimPolicy,
     ) -> None:
-        def new_leadership(election: Election | None) -> Leadership:
-            name = settings.node_name
-            keys = mirror.keys
-            return Leadership(
-                name, store, keys, mirror, election=election, why_ineligible=unable, create_term=begin, claims=claims
-            )
-
-        self._name = settings.node_name
-        self._expected_servers = settings.bootstrap_expect
-        self._mirror = mirror
-        self._members = members
-        self._replication = replication
+        self._context = context
+        self._name = context.name
+        self._mirror = mirror = storage.mirror
+        self._replication = storage.replication
         self._claims = claims
-        self._new_leadership = new_leadership
+        leadership = partial(Leadership, self._name, storage.store, mirror.keys, mirror, claims=claims)
+        self._new_leadership = partial(leadership, why_ineligible=why_ineligible, create_term=create_term)
         self._election: Election | None = None
         self._task: asyncio.Task[None] | None = None
         self._stopping = False
-        self.leadership = new_leadership(None)
+        self.leadership = self._new_leadership(election=None)
         mirror.subscribe(self._watch_lease, mirror.keys.lease)
 
     def _watch_lease(self, _: Sequence[RecordChange]) -> None:
@@ -66,7 +51,7 @@ class Candidacy:
         if self._task is None or self._task.done():
             self._claims.record_watch_event(time.monotonic())
 
-    async def run(self, dialer: Dialer, keys: KeyProvider) -> None:
+    async def run(self) -> None:
         """Take part in elections until `stop`, except while the replication bars this server from leading."""
         while not self._stopping:
             self._election = None
@@ -74,26 +59,26 @@ class Candidacy:
                 await asyncio.sleep(TICK_INTERVAL_SECONDS)
                 continue
             if self._is_store_shared:
-                self._election = self._new_election(dialer, keys)
-            self.leadership = self._new_leadership(self._election)
+                self._election = self._new_election()
+            self.leadership = self._new_leadership(election=self._election)
             async with asyncio.TaskGroup() as group:
-                self._task = start_critical_task(
-                    group, self.leadership.run(), "leadership", may_end=lambda: self._stopping
-                )
+                leading = self.leadership.run()
+                self._task = start_critical_task(group, leading, "leadership", may_end=lambda: self._stopping)
 
-    def begin_elections(self, dialer: Dialer, keys: KeyProvider) -> None:
-        """Begin to hold elections, because other servers now share this server's store. A current leader keeps
-        leading."""
+    def begin_elections(self) -> None:
+        """Begin to hold elections, because other servers now share this server's store. A leader keeps leading."""
         if self._task is not None and not self._task.done():
-            self._election = self._new_election(dialer, keys)
+            self._election = self._new_election()
             self.leadership.share_store(self._election)
 
-    def _new_election(self, dialer: Dialer, keys: KeyProvider) -> Election:
+    def _new_election(self) -> Election:
+        context = self._context
+        keys = context.gossip.keys
         connections = ElectionConnections(
-            dialer, self._name, keys, lambda peer, up: self.leadership.connection_changed(peer, up)
+            context.dialer, self._name, keys, lambda peer, up: self.leadership.connection_changed(peer, up)
         )
         voters = self._voters()
-        expected = self._expected_servers if voters is None else len(voters)
+        expected = context.settings().bootstrap_expect if voters is None else len(voters)
         return Election(self._name, connections, self.servers, expected)
 
     def restart(self) -> None:
@@ -138,16 +123,14 @@ class Candidacy:
         """Return the servers that take part in elections, including failed ones, which may come back."""
         statuses = (MemberStatus.ALIVE, MemberStatus.FAILED)
         voters = self._voters()
-        servers = [member for member in self._members() if member.is_server and member.status in statuses]
+        servers = [member for member in self._context.nodes() if member.is_server and member.status in statuses]
         return servers if voters is None else [server for server in servers if server.name in voters]
 
     def peers(self) -> list[Peer]:
         """Return the state of each server in the election, as this server sees it."""
-        return (
-            describe_peers(self.servers(), {self._name}, self._name)
-            if self._election is None
-            else self._election.peers()
-        )
+        if self._election is None:
+            return describe_peers(self.servers(), {self._name}, self._name)
+        return self._election.peers()
 
     @property
     def _is_store_shared(self) -> bool:

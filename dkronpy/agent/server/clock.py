@@ -14,7 +14,7 @@ from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs
 
-_CHECK_TIMEOUT_SECONDS: Final = 1.0
+_TIMEOUT_SECONDS: Final = 1.0
 """The leader schedules nothing while `check` waits for the other servers, so this is short."""
 
 
@@ -41,13 +41,10 @@ class ServerClock:
     async def check(self, force: bool) -> str | None:
         """Compare the clocks if there is no recent result, or with `force` in any case. Then return `fault()`."""
         if force or not self.offsets.has_measurement(time.monotonic()):
-            await compare_clocks(
-                self.dialer, self.name, self.rpc_keys, self.servers, self.offsets, _CHECK_TIMEOUT_SECONDS
-            )
+            await compare_clocks(self.dialer, self.name, self.rpc_keys, self.servers, self.offsets, _TIMEOUT_SECONDS)
         return self.fault()
 
     async def run(self) -> None:
         """Compare the clocks regularly until cancelled."""
-        await monitor_clock_skew(
-            self.dialer, self.name, self.rpc_keys, self.servers, self.offsets, self.metrics.clock_offset.set
-        )
+        report_offset = self.metrics.clock_offset.set
+        await monitor_clock_skew(self.dialer, self.name, self.rpc_keys, self.servers, self.offsets, report_offset)

@@ -77,10 +77,9 @@ class ServerRisks:
 
     def warnings(self) -> list[str]:
         """Return the warnings for the health endpoint."""
-        store = self.store
         return [
-            *([] if store.failure is None else [f"calls to the store fail: {store.failure}"]),
-            *(store.member_failures.values() if self.replication is None else self.replication.warnings()),
+            *([] if self.store.failure is None else [f"calls to the store fail: {self.store.failure}"]),
+            *(self.store.member_failures.values() if self.replication is None else self.replication.warnings()),
             *self._audit_archive_faults(),
             *self._find_missing(),
             *self.zone.warnings(),
@@ -103,8 +102,7 @@ class ServerRisks:
         return from_features + self.host.catalog.secrets.faults()
 
     def _find_missing_here(self) -> list[str]:
-        """Describe only what this server lacks itself. A standby cluster, which runs no jobs, has another alarm for
-        that."""
+        """Describe only what this server lacks itself. A standby cluster, which runs no jobs, has its own alarm."""
         if self.host.is_scheduling_held():
             return []
         readable_here = {text for writer in self.host.catalog.encrypted_writers for text in writer.describe_unshared()}

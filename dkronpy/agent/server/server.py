@@ -11,68 +11,41 @@ from typing import Any
 
 from aiohttp import web
 
-from dkronpy.agent.diagnostics import NodeDiagnostics
 from dkronpy.agent.server.candidacy import Candidacy
 from dkronpy.agent.server.clock import ServerClock
+from dkronpy.agent.server.context import ServerContext
 from dkronpy.agent.server.risks import ServerRisks
 from dkronpy.agent.server.storage import ServerStorage
-from dkronpy.agent.status import log_cluster
 from dkronpy.agent.zones import ClusterZoneKeeper
 from dkronpy.api.app import create_application
 from dkronpy.api.base.context import ApiCluster, Services
 from dkronpy.api.base.job_json import JobJsonCache
-from dkronpy.cluster.config import Settings
-from dkronpy.cluster.election import election as election_connections
+from dkronpy.cluster.election import election
 from dkronpy.cluster.election.claims import ClaimPolicy
-from dkronpy.cluster.gossip.gossip import Gossip
 from dkronpy.cluster.leader.failure_log import FailureLog
 from dkronpy.cluster.leader.resources import FireSuspension, LeaderResources
 from dkronpy.cluster.leader.term import LeaderTerm
-from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.metrics.gauges import ClusterGauges
-from dkronpy.cluster.node.node import Node
 from dkronpy.cluster.replication.history import history as replicated
 from dkronpy.cluster.replication.server import ReplicationDependencies
-from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.core.model.records import Epoch
-from dkronpy.features.feature import Feature, FeatureHost
+from dkronpy.features.feature import FeatureHost
 from dkronpy.storage.catalog.mirror import Versioned
 
 
 class Server:
-    """A node that keeps the cluster's data, serves the API, and can become the leader, which schedules the jobs.
+    """A node that keeps the cluster's data, serves the API, and can become the leader, which schedules the jobs."""
 
-    `nodes` returns the known dkronpy nodes, and `all_members` also other programs that take part in gossip.
-    `members_changed` is set when they may have changed. `publish_tags` sends this node's tags to the cluster."""
-
-    def __init__(
-        self,
-        settings: Callable[[], Settings],
-        node: Node,
-        nodes: Callable[[], Sequence[Member]],
-        all_members: Callable[[], Sequence[Member]],
-        members_changed: asyncio.Event,
-        metrics: Metrics,
-        gossip: Gossip,
-        publish_tags: Callable[[], None],
-        dialer: Dialer,
-        diagnostics: NodeDiagnostics,
-        features: Sequence[type[Feature]],
-    ) -> None:
-        self._settings = settings
-        self._node = node
-        self._nodes = nodes
-        self._suspected = gossip.suspected
-        self._members_changed = members_changed
-        self._metrics = metrics
-        self._rpc_keys = rpc_keys = gossip.keys
-        self._publish_tags = publish_tags
-        self._dialer = dialer
-        initial = settings()
-        self._clock = ServerClock(initial.node_name, dialer, rpc_keys, lambda: self.candidacy.servers(), metrics)
+    def __init__(self, context: ServerContext) -> None:
+        self._context = context
+        nodes = context.nodes
+        metrics = context.metrics
+        gossip = context.gossip
+        diagnostics = context.diagnostics
+        self._clock = ServerClock(context.name, context.dialer, gossip.keys, lambda: self.candidacy.servers(), metrics)
 
         def connect_replication(history: replicated.ReplicatedHistory | None) -> ReplicationDependencies:
             return ReplicationDependencies(
@@ -80,39 +53,28 @@ class Server:
                 gossip,
                 is_leader=self.is_leader,
                 faults=diagnostics.faults,
-                on_store_replaced=self._on_store_moved,
-                on_moved_to_etcd=self._on_store_grown,
-                on_voters_changed=members_changed.set,
-                on_eligibility_changed=self._on_store_reviewed,
+                on_store_replaced=self._on_store_replaced,
+                on_moved_to_etcd=self._on_moved_to_etcd,
+                on_voters_changed=context.members_changed.set,
+                on_eligibility_changed=self._on_eligibility_changed,
             )
 
-        self._storage = storage = ServerStorage(
-            settings, features, nodes, gossip, metrics, self._clock.now, self.is_leader, connect_replication
-        )
+        self._storage = storage = ServerStorage(context, self._clock.now, self.is_leader, connect_replication)
         self.mirror = storage.mirror
         self.replication = storage.replication
-        self._job_json = JobJsonCache(self.mirror, time.time_ns)
+        self.job_json = JobJsonCache(self.mirror, time.time_ns)
         metrics.registry.register(ClusterGauges(self.is_leader, self.mirror, nodes, self._node_offsets, time.time_ns))
-        self._zone = ClusterZoneKeeper(initial.node_name, self.mirror, storage.catalog.zones, nodes)
+        self._zone = ClusterZoneKeeper(context.name, self.mirror, storage.catalog.zones, nodes)
         self._failure_log = FailureLog()
         self._rng = random.Random()
         self._term: LeaderTerm | None = None
         self._waiting = asyncio.Event()
         """A feature sets this event if it has to wait for other servers before it is ready."""
         claims = ClaimPolicy(time.monotonic(), self._rng)
-        self.candidacy = Candidacy(
-            initial,
-            storage.store,
-            self.mirror,
-            nodes,
-            self.replication,
-            unable=self._why_cannot_lead,
-            begin=self._begin_term,
-            claims=claims,
-        )
+        self.candidacy = Candidacy(context, storage, self._why_cannot_lead, self._begin_term, claims)
         # Features, such as alerts, only reach the server through this object.
         host = FeatureHost(
-            settings=settings,
+            settings=context.settings,
             store=storage.store,
             mirror=self.mirror,
             catalog=storage.catalog,
@@ -120,15 +82,15 @@ class Server:
             metrics=metrics,
             now=self._clock.now,
             local_now=time.time_ns,
-            dialer=dialer,
-            rpc_keys=rpc_keys,
+            dialer=context.dialer,
+            rpc_keys=gossip.keys,
             broadcast=gossip.send_event,
-            members=all_members,
+            members=context.all_members,
             nodes=nodes,
             targets=lambda: self.add_limits(self._list_targets()),
             leader=self.leader,
             is_leader=self.is_leader,
-            is_scheduling_held=lambda: bool(self._holder.reason),
+            is_scheduling_held=lambda: bool(self._suspension.reason),
             resign=self._resign,
             waiting=self._waiting,
             checks=diagnostics.checks,
@@ -137,10 +99,10 @@ class Server:
             clock_offsets=self._node_offsets,
             failing_store_members=storage.list_failing_members,
         )
-        self.features = host.build(features)
+        self.features = host.build(context.features)
         # A feature can put all scheduling on hold, as a standby cluster does.
         holders = (feature.holder for feature in self.features if feature.holder is not None)
-        self._holder: FireSuspension = next(holders, FireSuspension())
+        self._suspension: FireSuspension = next(holders, FireSuspension())
         risks = ServerRisks(
             host, storage.store, self.replication, storage.audit_archive, self._zone, self._clock.offsets
         )
@@ -151,11 +113,10 @@ class Server:
         stack.callback(self._failure_log.close)
         for feature in self.features:
             stack.push_async_callback(feature.close)
-        await self._storage.open(stack, self._dialer)
+        await self._storage.open(stack)
 
     async def wait_until_ready(self) -> None:
-        """Wait until this server has the cluster's records and its history, and each feature is ready. Raises
-        StartError."""
+        """Wait until the cluster's records and history are loaded, and each feature is ready. Raises StartError."""
         await self._storage.wait_until_loaded()
         for feature in self.features:
             await feature.wait_until_ready()
@@ -172,43 +133,34 @@ class Server:
 
     def rpc_handlers(self) -> dict[str, Handler]:
         """Return the handlers that a server adds to the RPC port, by path."""
-        settings = self._settings()
-        keys = self._rpc_keys
-        return {
-            election_connections.PATH: election_connections.handler(
-                settings.node_name, keys, self.candidacy.on_message
-            ),
-            **{path: handler for feature in self.features for path, handler in feature.rpc_handlers.items()},
-            **self._storage.rpc_handlers(),
-        }
+        electing = election.handler(self._context.name, self._context.gossip.keys, self.candidacy.on_message)
+        features = {path: handler for feature in self.features for path, handler in feature.rpc_handlers.items()}
+        return {election.PATH: electing, **features, **self._storage.rpc_handlers()}
 
     # ---- Reactions to changes of the embedded store.
 
-    def _on_store_reviewed(self) -> None:
+    def _on_eligibility_changed(self) -> None:
         """React after the replication has checked the other servers, which may bar this server from leading."""
         assert self.replication is not None, "only an embedded store is reviewed"
-        self._publish_tags()
+        self._context.publish_tags()
         if self.replication.ineligible_reason:
             self.candidacy.restart()
 
-    def _on_store_moved(self) -> None:
+    def _on_store_replaced(self) -> None:
         self._storage.on_moved()
         self.candidacy.restart()
 
-    def _on_store_grown(self) -> None:
+    def _on_moved_to_etcd(self) -> None:
         """React after this server's private store has become a store that other servers can share."""
         self._storage.update_transaction_limit()
-        self.candidacy.begin_elections(self._dialer, self._rpc_keys)
+        self.candidacy.begin_elections()
 
     def _list_targets(self) -> Sequence[Member]:
         """Return the nodes that may get runs from this server."""
-        return self._nodes() if self.replication is None else self.replication.filter_schedulable_nodes(self._nodes())
+        nodes = self._context.nodes()
+        return nodes if self.replication is None else self.replication.filter_schedulable_nodes(nodes)
 
     # ---- leading
-
-    async def lead(self) -> None:
-        """Take part in elections, and lead when elected, until the candidacy is stopped."""
-        await self.candidacy.run(self._dialer, self._rpc_keys)
 
     def _why_cannot_lead(self) -> str | None:
         replication = None if self.replication is None else self.replication.why_unfit_to_lead()
@@ -222,28 +174,29 @@ class Server:
             self.candidacy.restart()
 
     def _begin_term(self, epoch: Versioned[Epoch]) -> LeaderTerm:
+        context = self._context
         resources = LeaderResources(
             store=self._storage.store,
             keys=self.mirror.keys,
             mirror=self.mirror,
             catalog=self._storage.catalog,
             history=self._storage.history,
-            metrics=self._metrics,
+            metrics=context.metrics,
             failure_log=self._failure_log,
-            settings=self._settings,
+            settings=context.settings,
             members=self._list_targets,
             now=time.time_ns,
             rng=self._rng,
-            lost_after=self._settings().lost_after,
+            lost_after=context.settings().lost_after,
             holds_lease=lambda: self.candidacy.leadership.holds_lease,
             compare_clock=self._clock.check,
-            suspected=self._suspected,
+            suspected=context.gossip.suspected,
             tasks=[task for feature in self.features for task in feature.term_tasks],
-            suspension=self._holder,
+            suspension=self._suspension,
         )
         store = None if self.replication is None else self.replication.context.membership.store_id
         self._term = LeaderTerm(
-            resources, epoch, self._node, self._dialer, self._rpc_keys, self._members_changed, store
+            resources, epoch, context.node, context.dialer, context.gossip.keys, context.members_changed, store
         )
         return self._term
 
@@ -259,7 +212,7 @@ class Server:
 
     def leader(self) -> str | None:
         """Return the name of the leader, as far as this server knows."""
-        return self._settings().node_name if self.is_leader() else self.candidacy.other_leader()
+        return self._context.name if self.is_leader() else self.candidacy.other_leader()
 
     def is_leader(self) -> bool:
         """Whether this server leads and is ready to schedule jobs."""
@@ -268,8 +221,7 @@ class Server:
     def faults(self) -> Faults:
         """Return what is wrong with this server, by component."""
         store = (self.replication and self.replication.fault()) or self.mirror.fault
-        lead = self._lead_fault()
-        single = {"store": store, "clock": self._clock.fault(), "lead": lead}
+        single = {"store": store, "clock": self._clock.fault(), "lead": self._lead_fault()}
         leader = self._term.faults if self.candidacy.leadership.epoch and self._term is not None else ()
         return {"leader": leader} | {part: [fault] for part, fault in single.items() if fault is not None}
 
@@ -288,34 +240,26 @@ class Server:
     def build_api(self, services: Services) -> web.Application:
         """Return the application of the HTTP port."""
         hooks = [hooks for feature in self.features for hooks in feature.api_hooks]
-        return create_application(services, self._job_json, hooks, [feature.routes for feature in self.features])
+        return create_application(services, self.job_json, hooks, [feature.routes for feature in self.features])
 
     def build_services(
         self, cluster: ApiCluster, issues: Callable[[], Sequence[str]], warnings: Callable[[], Sequence[str]]
     ) -> Services:
         """Return the components that the API uses."""
         return Services(
-            settings=self._settings,
+            settings=self._context.settings,
             mirror=self.mirror,
             catalog=self._storage.catalog,
             history=self._storage.history,
             cluster=cluster,
-            metrics=self._metrics,
+            metrics=self._context.metrics,
             now=time.time_ns,
             faults=issues,
             warnings=warnings,
             stale_since=lambda: None if self.mirror.healthy else self.mirror.last_change,
         )
 
-    async def log_status(self) -> None:
-        """Log what runs in the cluster, and what comes next."""
-        await log_cluster(self.mirror, self._job_json, time.time_ns())
-
     def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:
         """Return the tasks that run until the server stops, whether it leads or not."""
-        return [
-            *self._storage.background_tasks(),
-            self._clock.run,
-            self._zone.run,
-            *(task for feature in self.features for task in feature.tasks),
-        ]
+        feature_tasks = [task for feature in self.features for task in feature.tasks]
+        return [*self._storage.background_tasks(), self._clock.run, self._zone.run, *feature_tasks]

@@ -14,11 +14,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from dkronpy.agent.server.audit_archive import AuditArchive
+from dkronpy.agent.server.context import ServerContext
 from dkronpy.agent.stores import load_store_key, make_history, make_open_error, make_store
-from dkronpy.cluster.config import Backend, Settings
-from dkronpy.cluster.gossip.gossip import Gossip
+from dkronpy.cluster.config import Backend
 from dkronpy.cluster.leader.maintenance import AuditArchiver, index_outputs, output_limit, prune_history
-from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.replication import peer_probe
 from dkronpy.cluster.replication.context import ReplicationContext, build_basic_status
 from dkronpy.cluster.replication.data_directory import ReplicationError, StoreStage
@@ -26,12 +25,9 @@ from dkronpy.cluster.replication.gauges import StoreGauges
 from dkronpy.cluster.replication.history import history as replicated
 from dkronpy.cluster.replication.key_mismatches import KeyMismatchTracker
 from dkronpy.cluster.replication.server import Replication, ReplicationDependencies
-from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import StartError
-from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.feature import Feature
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
@@ -48,26 +44,22 @@ class ServerStorage:
 
     def __init__(
         self,
-        settings: Callable[[], Settings],
-        features: Sequence[type[Feature]],
-        nodes: Callable[[], Sequence[Member]],
-        gossip: Gossip,
-        metrics: Metrics,
+        context: ServerContext,
         now: Callable[[], TimeNs],
         is_leader: Callable[[], bool],
         connect_replication: Callable[[replicated.ReplicatedHistory | None], ReplicationDependencies],
     ) -> None:
-        self._settings = settings
-        self._rpc_keys = gossip.keys
+        self._context = context
+        gossip = context.gossip
         self._is_leader = is_leader
         self._other_keys = KeyMismatchTracker(lambda: gossip.key_mismatches)
-        initial = settings()
-        keys = Keys(initial.keyspace, (kind for feature in features for kind in feature.kinds))
+        initial = context.settings()
+        keys = Keys(initial.keyspace, (kind for feature in context.features for kind in feature.kinds))
         embedded = None
         if initial.backend is Backend.EMBEDDED:
-            embedded = ReplicationContext(initial, nodes, gossip.keys, now, self._other_keys)
+            embedded = ReplicationContext(initial, context.nodes, gossip.keys, now, self._other_keys)
         self.store = MonitoredStore(make_store(initial) if embedded is None else embedded.store)
-        metrics.store_failing.set_function(lambda: self.store.failing_seconds)
+        context.metrics.store_failing.set_function(lambda: self.store.failing_seconds)
         self.mirror = Mirror(self.store, keys)
         limit = output_limit(initial, self.mirror.jobs)
         self._replicated_history: replicated.ReplicatedHistory | None = None
@@ -88,7 +80,7 @@ class ServerStorage:
         if embedded is not None:
             embedded.mirror = self.mirror
             self.replication = Replication(embedded, connect_replication(self._replicated_history))
-            metrics.registry.register(StoreGauges(self.replication.view, initial.etcd_quota, now))
+            context.metrics.registry.register(StoreGauges(self.replication.view, initial.etcd_quota, now))
         target = initial.activity_log
         self.audit_archive = AuditArchive(target, initial.node_name, initial.data_dir) if target else None
         self._local_key: tuple[bytes, ...] = ()
@@ -100,21 +92,20 @@ class ServerStorage:
             now,
             SecretCipher(self._list_shared_keys, lambda: self._local_key),
             None if self.audit_archive is None else self.audit_archive.add,
-            [hooks for feature in features for hooks in feature.write_hooks],
+            [hooks for feature in context.features for hooks in feature.write_hooks],
         )
         self.is_joining = False
         """Whether this server has started without a store, and has not loaded the cluster's data yet."""
 
-    async def open(self, stack: AsyncExitStack, dialer: Dialer) -> None:
+    async def open(self, stack: AsyncExitStack) -> None:
         """Open the store and the history, until the stack is closed. Raises StartError."""
-        settings = self._settings()
-        self._local_key = load_store_key(
-            settings.data_dir, create=settings.encrypt is None and self.replication is not None
-        )
+        settings = self._context.settings()
+        needs_key = settings.encrypt is None and self.replication is not None
+        self._local_key = load_store_key(settings.data_dir, create=needs_key)
         try:
             if self.replication is not None:
                 stack.push_async_callback(self.replication.close)
-                await self.replication.open(dialer)
+                await self.replication.open(self._context.dialer)
                 self.is_joining = self.replication.context.membership.stage is StoreStage.NEW
             await self.store.open()
             stack.push_async_callback(self.store.close)
@@ -133,7 +124,7 @@ class ServerStorage:
 
     def rpc_handlers(self) -> dict[str, Handler]:
         """Return the handlers with which other servers ask about this server's store and copy its history, by path."""
-        settings = self._settings()
+        settings = self._context.settings()
         external_status = build_basic_status(settings, StoreStage.OUTSIDE, time.time_ns())
 
         async def reply(request: peer_probe.PeerRequest) -> peer_probe.PeerResponse:
@@ -141,9 +132,8 @@ class ServerStorage:
                 return peer_probe.PeerStatusResponse(replace(external_status, leads=self._is_leader()))
             return await self.replication.handle_request(request)
 
-        handlers = {
-            peer_probe.PATH: peer_probe.handler(settings.node_name, self._rpc_keys, reply, self._other_keys.record_call)
-        }
+        probe = peer_probe.handler(settings.node_name, self._context.gossip.keys, reply, self._other_keys.record_call)
+        handlers = {peer_probe.PATH: probe}
         if self._replicated_history is not None:
             handlers[replicated.PATH] = self._replicated_history.handler()
         return handlers
@@ -152,7 +142,7 @@ class ServerStorage:
         """Switch over after the embedded store was replaced, such as by the store of the servers that were joined."""
         self.update_transaction_limit()
         # A server that joins others has received their key.
-        self._local_key = load_store_key(self._settings().data_dir, create=False)
+        self._local_key = load_store_key(self._context.settings().data_dir, create=False)
         self.mirror.retry_now()  # until the mirror has loaded the new store, the API answers from the old one
 
     def update_transaction_limit(self) -> None:
@@ -166,7 +156,7 @@ class ServerStorage:
 
     def _list_shared_keys(self) -> Sequence[bytes]:
         """Return the encryption keys that all servers have. Only an embedded store shares the local key."""
-        return self._rpc_keys() or (() if self.replication is None else self._local_key)
+        return self._context.gossip.keys() or (() if self.replication is None else self._local_key)
 
     def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:
         archiving = () if self.audit_archive is None else (self.audit_archive.run,)
@@ -174,12 +164,11 @@ class ServerStorage:
 
     async def _maintain(self) -> None:
         """Run the maintenance of the store and the history until cancelled."""
-        settings = self._settings()
+        settings = self._context.settings()
         audit_keeper = AuditArchiver(self.store, self.mirror, self.history.audit_log, settings.retention_activity)
         async with asyncio.TaskGroup() as group:
-            start_critical_task(
-                group, prune_history(self.history, settings, self.mirror.jobs, self._is_leader), "pruning"
-            )
+            pruning = prune_history(self.history, settings, self.mirror.jobs, self._is_leader)
+            start_critical_task(group, pruning, "pruning")
             start_critical_task(group, audit_keeper.run(self._is_leader), "audit log")
             start_critical_task(group, index_outputs(self.history, self._is_leader), "output index")
             start_critical_task(group, self.catalog.run(self._is_leader), "catalog")

@@ -35,9 +35,8 @@ async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
             list_hosts = _list_task_hosts if is_ecs else _list_instance_hosts
             return [GossipEndpoint(host) async for host in list_hosts(client, lookup)]
     except NoCredentialsError as error:
-        raise DiscoveryError(
-            "there are no credentials: give the machine a role, or add access_key_id and secret_access_key"
-        ) from error
+        fix = "give the machine a role, or add access_key_id and secret_access_key"
+        raise DiscoveryError(f"there are no credentials: {fix}") from error
     except ClientError as error:
         actions = "ecs:ListClusters, ecs:ListTasks and ecs:DescribeTasks" if is_ecs else "ec2:DescribeInstances"
         # The message differs for each request, so only the code is used. Otherwise every retry would be logged.

@@ -44,9 +44,8 @@ async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
         page = await fetch(url, _Droplets, fix=fix, token=lookup["api_token"], query=query)
         for droplet in page.droplets:
             if lookup["region"] in ("", droplet.region.get("slug")):
-                endpoints += [
-                    GossipEndpoint(each.ip_address) for each in droplet.networks.v4 if each.type == "private"
-                ][:1]
+                private = [GossipEndpoint(each.ip_address) for each in droplet.networks.v4 if each.type == "private"]
+                endpoints += private[:1]
         # The link to the next page already contains the query.
         url = page.links.pages.get("next")
         query = None

@@ -16,9 +16,7 @@ from gcloud.aio.auth.token import Type
 from jwt import PyJWTError
 
 from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint, ProviderLookup
-from dkronpy.cluster.discovery.rest import fetch
-from dkronpy.util.net.proxies import proxy_middleware
-from dkronpy.util.tls.outgoing import https_context
+from dkronpy.cluster.discovery.rest import fetch, open_cloud_session
 
 API_URL: Final = "https://compute.googleapis.com/compute/v1"
 _OAUTH_SCOPE: Final = "https://www.googleapis.com/auth/compute.readonly"
@@ -61,9 +59,8 @@ async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
         for name, zone in page.items.items():
             for instance in zone.instances:
                 if zones.search(name.removeprefix("zones/")) and lookup["tag_value"] in instance.tags.items:
-                    endpoints += [
-                        GossipEndpoint(each.address) for each in instance.network_interfaces[:1] if each.address
-                    ]
+                    primary = instance.network_interfaces[:1]
+                    endpoints += [GossipEndpoint(each.address) for each in primary if each.address]
         if not page.next_page_token:
             return endpoints
         query["pageToken"] = page.next_page_token
@@ -74,12 +71,7 @@ async def _sign_in(lookup: ProviderLookup) -> tuple[str, str]:
     fix = "give the machine a service account, or check credentials_file"
     try:
         key = _read_key_file(lookup)
-        async with (
-            aiohttp.ClientSession() as direct,
-            aiohttp.ClientSession(
-                middlewares=(proxy_middleware,), connector=aiohttp.TCPConnector(ssl=https_context())
-            ) as proxied,
-        ):
+        async with aiohttp.ClientSession() as direct, open_cloud_session() as proxied:
             account = Token(key, proxied, [_OAUTH_SCOPE])
             # A proxy can't reach this machine's metadata service.
             if account.token_type is Type.GCE_METADATA:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import difflib
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Final
 
 from dkronpy.cluster.discovery.providers import PROVIDERS, SECRET_OPTIONS, ProviderLookup
@@ -48,10 +48,8 @@ def parse_line(line: str) -> ProviderLookup:
         raise ValueError('a line has no provider: write provider=NAME OPTION="VALUE", with quotes around any commas')
     if provider not in PROVIDERS:
         name = provider if provider.isalnum() else "…"
-        raise ValueError(
-            f"provider={name} is not supported: use one of {', '.join(PROVIDERS)}, or write a DNS name that has the "
-            "addresses of the servers"
-        )
+        fix = f"use one of {', '.join(PROVIDERS)}, or write a DNS name that has the addresses of the servers"
+        raise ValueError(f"provider={name} is not supported: {fix}")
     known = {name: value for name, value in options.items() if name in PROVIDERS[provider].names}
     warnings = tuple(f"provider={provider}: {warning}" for warning in _find_warnings(provider, options))
     lookup = ProviderLookup(provider, known, warnings)
@@ -70,11 +68,10 @@ def _parse_options(line: str) -> dict[str, str]:
         if match is None or value is None or not value.isprintable():
             raise ValueError(f"option {len(options) + 1} of a provider's line can't be read: {_SYNTAX_HINT}")
         if match["name"] in options:
-            raise ValueError(
-                f"option {len(options) + 1} of a provider's line is given twice: remove it, or put a comma between "
-                "two lines"
-            )
-        options[match["name"]], position = value, match.end()
+            fix = "remove it, or put a comma between two lines"
+            raise ValueError(f"option {len(options) + 1} of a provider's line is given twice: {fix}")
+        options[match["name"]] = value
+        position = match.end()
     return options
 
 
@@ -96,14 +93,12 @@ def _find_warnings(provider: str, options: dict[str, str]) -> Iterator[str]:
         if name not in known.names:
             # An unknown name after a secret may be the rest of that secret, if the user forgot quotes.
             label = f"the option after {previous}" if previous in SECRET_OPTIONS else name
-            yield f"{label} is unknown and has no effect{_suggest_name(name, known.names)}"
+            similar = difflib.get_close_matches(name.lower(), known.names, n=1)
+            hint = "".join(f" (did you mean {each}?)" for each in similar)
+            yield f"{label} is unknown and has no effect{hint}"
         elif value and (choices := known.choices.get(name)) and value not in choices:
             yield f"{name} must be one of {', '.join(choices)}: using {choices[0]}"
         previous = name
-
-
-def _suggest_name(wrong: str, names: Iterable[str]) -> str:
-    return "".join(f" (did you mean {name}?)" for name in difflib.get_close_matches(wrong.lower(), names, n=1))
 
 
 def _find_problems(lookup: ProviderLookup) -> Iterator[str]:
@@ -113,15 +108,12 @@ def _find_problems(lookup: ProviderLookup) -> Iterator[str]:
     for name in ("host_network", "v4", "v6"):
         if lookup[name] and isinstance(as_bool(lookup[name]), str):
             yield f"{name} must be true or false"
-    match lookup.provider:
-        case "azure":
-            options = {name for name in ("tag_name", "tag_value", "resource_group", "vm_scale_set") if lookup[name]}
-            if options not in ({"tag_name", "tag_value"}, {"resource_group", "vm_scale_set"}):
-                yield "write either tag_name and tag_value, or resource_group and vm_scale_set"
-        case "mdns":
-            yield from _find_mdns_problems(lookup)
-        case _:
-            pass
+    if lookup.provider == "azure":
+        options = {name for name in ("tag_name", "tag_value", "resource_group", "vm_scale_set") if lookup[name]}
+        if options not in ({"tag_name", "tag_value"}, {"resource_group", "vm_scale_set"}):
+            yield "write either tag_name and tag_value, or resource_group and vm_scale_set"
+    elif lookup.provider == "mdns":
+        yield from _find_mdns_problems(lookup)
 
 
 def _find_mdns_problems(lookup: ProviderLookup) -> Iterator[str]:

@@ -20,20 +20,15 @@ async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     ip_version = IPVersion.V4Only
     if lookup.is_enabled("v6"):
         ip_version = IPVersion.All if lookup.is_enabled("v4") else IPVersion.V6Only
-    async with _open_zeroconf(InterfaceChoice.All, IPVersion.All if _has_ipv6() else IPVersion.V4Only) as mdns:
+    has_ipv6 = any(ip.is_IPv6 for adapter in ifaddr.get_adapters() for ip in adapter.ips)
+    async with _open_zeroconf(InterfaceChoice.All, IPVersion.All if has_ipv6 else IPVersion.V4Only) as mdns:
         # QM asks for multicast responses. A unicast response would reach only one of the processes on this machine.
         async with AsyncServiceBrowser(mdns.zeroconf, service, [_ignore_event], question_type=DNSQuestionType.QM):
             await asyncio.sleep(lookup.listen_seconds)
         names = {each.alias for each in mdns.zeroconf.cache.entries_with_name(service) if isinstance(each, DNSPointer)}
-        instances = await asyncio.gather(
-            *(mdns.async_get_service_info(service, name, 1000, DNSQuestionType.QM) for name in names)
-        )
-    return [
-        GossipEndpoint(host, instance.port or 0)
-        for instance in instances
-        if instance is not None
-        for host in instance.parsed_scoped_addresses(ip_version)
-    ]
+        queries = (mdns.async_get_service_info(service, name, 1000, DNSQuestionType.QM) for name in names)
+        found = [instance for instance in await asyncio.gather(*queries) if instance is not None]
+    return [GossipEndpoint(host, each.port or 0) for each in found for host in each.parsed_scoped_addresses(ip_version)]
 
 
 async def announce(lookup: ProviderLookup, name: str, endpoint: GossipEndpoint) -> None:
@@ -59,10 +54,6 @@ def _ignore_event(**_: object) -> None:
 
 def _service_type(lookup: ProviderLookup) -> str:
     return f"{lookup['service'].strip('.')}.local."
-
-
-def _has_ipv6() -> bool:
-    return any(ip.is_IPv6 for adapter in ifaddr.get_adapters() for ip in adapter.ips)
 
 
 @asynccontextmanager

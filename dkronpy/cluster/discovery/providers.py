@@ -31,8 +31,6 @@ class GossipEndpoint(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ProviderOptions:
-    """The options that one provider accepts."""
-
     required: tuple[str, ...] = ()
     optional: tuple[str, ...] = ()
     defaults: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -47,22 +45,16 @@ class ProviderOptions:
 
 
 _ADDRESS_TYPES: Final = ("private_v4", "public_v4", "public_v6")
+_AWS_CREDENTIALS: Final = ("access_key_id", "secret_access_key", "session_token")
+_AZURE_CREDENTIALS: Final = ("subscription_id", "tenant_id", "client_id", "secret_access_key")
 PROVIDERS: Final = {
     "aws": ProviderOptions(
         required=("tag_key", "tag_value"),
-        optional=(
-            *("region", "endpoint", "ecs_cluster", "ecs_family"),
-            *("access_key_id", "secret_access_key", "session_token"),
-        ),
+        optional=("region", "endpoint", "ecs_cluster", "ecs_family", *_AWS_CREDENTIALS),
         choices={"addr_type": _ADDRESS_TYPES, "service": ("ec2", "ecs")},
         extra="aws",
     ),
-    "azure": ProviderOptions(
-        optional=(
-            *("tag_name", "tag_value", "resource_group", "vm_scale_set"),
-            *("subscription_id", "tenant_id", "client_id", "secret_access_key"),
-        )
-    ),
+    "azure": ProviderOptions(optional=("tag_name", "tag_value", "resource_group", "vm_scale_set", *_AZURE_CREDENTIALS)),
     "digitalocean": ProviderOptions(required=("api_token",), optional=("tag_name", "region")),
     "gce": ProviderOptions(
         required=("tag_value",), optional=("project_name", "zone_pattern", "credentials_file"), extra="gce"
@@ -102,7 +94,6 @@ class ProviderLookup:
         return " ".join((f"provider={self.provider}", *shown))
 
     def is_enabled(self, name: str) -> bool:
-        """Return whether a boolean option is true."""
         return as_bool(self[name]) is True
 
     @property

@@ -16,6 +16,11 @@ from dkronpy.util.tls.outgoing import https_context
 T = TypeVar("T")
 
 
+def open_cloud_session(*, direct: bool = False) -> aiohttp.ClientSession:
+    connector = aiohttp.TCPConnector(ssl=https_context())
+    return aiohttp.ClientSession(connector=connector, middlewares=() if direct else (proxy_middleware,))
+
+
 async def fetch(
     url: str,
     response_type: type[T],
@@ -33,17 +38,13 @@ async def fetch(
     all_headers = {"User-Agent": f"dkronpy/{__version__}", **bearer, **(headers or {})}
     params = {name: value for name, value in (query or {}).items() if value}
     base_url = url.partition("?")[0]
+    method = "GET" if form is None else "POST"
     try:
         async with (
-            aiohttp.ClientSession(
-                middlewares=() if direct else (proxy_middleware,), connector=aiohttp.TCPConnector(ssl=https_context())
-            ) as session,
-            session.request(
-                "GET" if form is None else "POST", url, params=params, headers=all_headers, data=form
-            ) as response,
+            open_cloud_session(direct=direct) as session,
+            session.request(method, url, params=params, headers=all_headers, data=form) as response,
         ):
-            # The body is left out. It has a new request id each time, so the same failure would be logged again and
-            # again.
+            # The body is left out. It has a new request id each time, so every retry would be logged.
             if not response.ok:
                 advice = fix if response.status < 500 and response.status != 429 else "wait for it to recover"
                 raise DiscoveryError(f"{base_url} answers {response.status} {response.reason}: {advice}")

@@ -45,9 +45,8 @@ class ProviderSearch:
         if endpoints:
             self._log_change(logging.INFO, f"names {', '.join(map(str, endpoints))}")
         else:
-            self._log_change(
-                logging.WARNING, "names no node, and is asked again: start the servers, or check its options"
-            )
+            fix = "start the servers, or check its options"
+            self._log_change(logging.WARNING, f"names no node, and is asked again: {fix}")
         return endpoints
 
     def _log_change(self, level: int, text: str) -> None:
@@ -63,9 +62,8 @@ async def _query(lookup: ProviderLookup) -> list[GossipEndpoint]:
         async with asyncio.timeout(lookup.timeout_seconds):
             process = await run_child("dkronpy.cluster.discovery", stdin=request, stderr=asyncio.subprocess.PIPE)
     except TimeoutError:
-        raise DiscoveryError(
-            f"no answer within {lookup.timeout_seconds:g} s: check the network and any proxy"
-        ) from None
+        fix = "check the network and any proxy"
+        raise DiscoveryError(f"no answer within {lookup.timeout_seconds:g} s: {fix}") from None
     if process.returncode:
         last_line = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]
         raise DiscoveryError(last_line or f"its process ended with exit code {process.returncode}")

@@ -7,7 +7,7 @@ import re
 import time
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager
-from typing import Any, Final, NamedTuple, Self
+from typing import Any, Final, Self
 
 import aiohttp
 import msgspec
@@ -135,27 +135,17 @@ def _parse_error_message(body: bytes) -> str:
 # ---- Explains the engine's errors to the job's author.
 
 
-class _StartErrorHint(NamedTuple):
-    pattern: str
-    fix: str
-    exit_code: int = 1
-
-
+_COMMAND_FIX: Final = "correct command: its first item is the program, and each argument is an item of its own"
 _START_ERROR_HINTS: Final = (
-    _StartErrorHint(r"bind source path does not exist|statfs", "create it on this node, or correct volumes"),
-    _StartErrorHint(r"name .* is (already )?in use", "wait for that container or remove it, or leave out name"),
-    _StartErrorHint(r"network .*not found", "create the network on this node, or correct network"),
-    _StartErrorHint(r"unable to find (user|group)|no matching entries", "correct user"),
-    _StartErrorHint(
-        r"/bin/sh\W.*(not found|no such file)", "the image has no /bin/sh: use one that has, or remove shell", 127
-    ),
-    _StartErrorHint(
-        r"not found|no such file or directory",
-        "correct command: its first item is the program, and each argument is an item of its own",
-        127,
-    ),
-    _StartErrorHint(r"permission denied|is a directory", "correct command: the program must be executable", 126),
+    (r"bind source path does not exist|statfs", "create it on this node, or correct volumes", 1),
+    (r"name .* is (already )?in use", "wait for that container or remove it, or leave out name", 1),
+    (r"network .*not found", "create the network on this node, or correct network", 1),
+    (r"unable to find (user|group)|no matching entries", "correct user", 1),
+    (r"/bin/sh\W.*(not found|no such file)", "the image has no /bin/sh: use one that has, or remove shell", 127),
+    (r"not found|no such file or directory", _COMMAND_FIX, 127),
+    (r"permission denied|is a directory", "correct command: the program must be executable", 126),
 )
+"""Each entry is (a pattern for the engine's message, the fix, the run's exit code). The first match applies."""
 _BOILERPLATE_PATTERN: Final = re.compile(
     r"^.*(?:unable to start container process|for attach|container create): |: unknown$|: OCI runtime attempted.*"
 )
@@ -166,7 +156,7 @@ def explain_start_error(error: EngineError) -> Exception:
     if isinstance(error, EngineUnreachableError):
         return error
     text = _BOILERPLATE_PATTERN.sub("", str(error))
-    for hint in _START_ERROR_HINTS:
-        if re.search(hint.pattern, text, re.IGNORECASE):
-            return Failed(f"can't start the container: {text}: {hint.fix}", hint.exit_code)
+    for pattern, fix, exit_code in _START_ERROR_HINTS:
+        if re.search(pattern, text, re.IGNORECASE):
+            return Failed(f"can't start the container: {text}: {fix}", exit_code)
     return Failed(f"can't start the container: {text}")

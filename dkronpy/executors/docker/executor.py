@@ -1,5 +1,4 @@
-"""The `docker` executor: creates a job's container, copies its output, and removes it. The *engine* is the daemon of
-Docker or Podman."""
+"""The `docker` executor: runs a job's container in an *engine* (Docker's or Podman's daemon), and copies its output."""
 
 from __future__ import annotations
 
@@ -62,27 +61,22 @@ class ContainerOutputWriter:
     """Writes to standard output in a thread. A write may block, and the executor must still react to signals."""
 
     def __init__(self) -> None:
-        self._buffer = bytearray()
+        self.buffer = bytearray()
         self._task: asyncio.Task[None] | None = None
 
-    @property
-    def buffered_bytes(self) -> int:
-        return len(self._buffer)
-
     def write(self, data: bytes) -> None:
-        self._buffer += data
+        self.buffer += data
         if self._task is None or self._task.done():
             self._task = asyncio.create_task(self._write(), name="write")
 
     async def drain(self) -> None:
-        """Wait until everything is written."""
         if self._task is not None:
             await asyncio.shield(self._task)
 
     async def _write(self) -> None:
-        while self._buffer:
-            data = self._buffer
-            self._buffer = bytearray()
+        while self.buffer:
+            data = self.buffer
+            self.buffer = bytearray()
             await asyncio.to_thread(write_output, data)
 
 
@@ -96,9 +90,9 @@ async def copy_output(output: aiohttp.ClientResponse, engine: EngineClient, path
     pausing: asyncio.Task[None] | None = None
     async for data in output.content.iter_any():
         writer.write(frames.feed(data) if framed else data)
-        if writer.buffered_bytes > _PAUSE_THRESHOLD_BYTES and (pausing is None or pausing.done()):
+        if len(writer.buffer) > _PAUSE_THRESHOLD_BYTES and (pausing is None or pausing.done()):
             pausing = asyncio.create_task(_pause_until_drained(engine, path, writer), name="hold")
-        if writer.buffered_bytes > _MAX_BUFFERED_BYTES:
+        if len(writer.buffer) > _MAX_BUFFERED_BYTES:
             await writer.drain()
     await writer.drain()
     if pausing is not None:
@@ -106,7 +100,6 @@ async def copy_output(output: aiohttp.ClientResponse, engine: EngineClient, path
 
 
 async def _pause_until_drained(engine: EngineClient, path: str, writer: ContainerOutputWriter) -> None:
-    """Pause a container until its output is written."""
     try:
         await engine.call("POST", f"{path}/pause")
     except EngineError:  # it has ended, or the engine can't pause
@@ -123,7 +116,6 @@ _MARK_LABEL: Final = "dkron.mark"
 
 
 def build_labels(context: Context) -> dict[str, str]:
-    """Return the labels of a run's container."""
     owner = this_run()
     named = {"dkron.job": context.job, "dkron.run": context.run_id, "dkron.node": context.node}
     return {**named, _SPOOL_LABEL: owner.spool, _MARK_LABEL: owner.mark}

@@ -6,6 +6,7 @@ import asyncio
 import base64
 import os
 import time
+from asyncio.subprocess import PIPE
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -79,9 +80,7 @@ async def _ask_helper(name: str, key: str) -> dict[str, str]:
     """Ask a credential helper, which fails if it has no login."""
     command = f"docker-credential-{name}"
     try:
-        process = await asyncio.create_subprocess_exec(
-            command, "get", stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE
-        )
+        process = await asyncio.create_subprocess_exec(command, "get", stdin=PIPE, stdout=PIPE)
     except OSError as error:
         raise Failed(f"can't run {command}, which keeps the logins for registries: {error.strerror}") from error
     answer, _ = await process.communicate(key.encode())
@@ -107,7 +106,8 @@ async def ensure_image(engine: EngineClient, options: DockerOptions) -> None:
         return
     if options.pull_policy == "never":
         raise Failed(f"this node has no image {image}, and pull_policy is never: bring it here, or write missing")
-    name = add_default_tag(image)
+    # Without a tag, some engines would pull every tag.
+    name = image if "@" in image or ":" in image.rpartition("/")[2] else f"{image}:latest"
     auth = await build_auth_header(name, options.registry_user, options.registry_password, os.environ)
     try:
         for _ in range(_MAX_PULL_ATTEMPTS - 1):
@@ -135,11 +135,6 @@ async def _pull(engine: EngineClient, image: str, auth: str, user: str) -> None:
         raise EngineUnreachableError("the engine has cancelled the pull")
     if problem:
         raise Failed(f"can't pull {image}: {problem}: {_suggest_fix(problem, auth, user)}")
-
-
-def add_default_tag(image: str) -> str:
-    """Add `:latest` to an image without a tag. Otherwise some engines pull every tag."""
-    return image if "@" in image or ":" in image.rpartition("/")[2] else f"{image}:latest"
 
 
 async def _has_image(engine: EngineClient, image: str) -> bool:

@@ -7,7 +7,7 @@ import os
 import random
 import time
 from contextlib import AsyncExitStack
-from typing import Any, Final, Self
+from typing import Any, Final
 
 import aiohttp
 from aiobotocore.config import AioConfig
@@ -21,10 +21,8 @@ from dkronpy.util.backoff import Backoff
 FIRST_RETRY_DELAY_SECONDS: Final = 0.25
 _MAX_RETRY_DELAY_SECONDS: Final = 10.0
 _REQUEST_ERRORS: Final = (exceptions.BotoCoreError, exceptions.ClientError, aiohttp.ClientError, TimeoutError)
-_NO_RESPONSE_ERRORS: Final = (
-    *(exceptions.ConnectionError, exceptions.HTTPClientError, exceptions.CredentialRetrievalError),
-    *(aiohttp.ClientError, TimeoutError),
-)
+_TRANSPORT_ERRORS: Final = (exceptions.ConnectionError, exceptions.HTTPClientError, aiohttp.ClientError, TimeoutError)
+_NO_RESPONSE_ERRORS: Final = (*_TRANSPORT_ERRORS, exceptions.CredentialRetrievalError)
 _BAD_CREDENTIAL_CODES: Final = ("UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException")
 
 
@@ -38,7 +36,6 @@ class AwsError(Exception):
         self.is_ambiguous = status >= 500 or isinstance(error, _NO_RESPONSE_ERRORS)
         """Whether AWS may have carried out this request, or an earlier attempt."""
         self.is_transient = self.is_ambiguous or status == 429 or self.code.startswith("Throttling")
-        """Whether the same request may work later."""
         message = response.get("Error", {}).get("Message") or " ".join(str(error).split()) or type(error).__name__
         if isinstance(error, exceptions.NoCredentialsError):
             message = "this node has no credentials for AWS: give its machine a role, or its agent an access key"
@@ -50,7 +47,7 @@ class AwsError(Exception):
 
 
 class AwsClients:
-    """Holds a run's clients for AWS, as an async context manager. Creating it raises Failed if there is no region."""
+    """Holds a run's clients for AWS. Creating it raises Failed if there is no region."""
 
     def __init__(self, region: str) -> None:
         self._session = AioSession()
@@ -63,10 +60,7 @@ class AwsClients:
         if not self.region:
             raise Failed("this node has no region: write the option region, or set AWS_REGION for its agent")
 
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
+    async def aclose(self) -> None:
         await self._resources.aclose()
 
     async def call(self, action: str, request: Json, *, retry_seconds: float, region: str = "") -> Json:

@@ -20,9 +20,8 @@ async def ensure_task_definition(aws: AwsClients, options: EcsOptions, retry_sec
     its family. Raises AwsError."""
     if options.taskdef_name:
         return await _fetch_definition(aws, options.taskdef_name, retry_seconds)
-    body: Json = _normalize(
-        read_definition(options.taskdef_body), await aws.get_input_schema(_REGISTER_ACTION), "taskdefBody"
-    )
+    definition = read_definition(options.taskdef_body)
+    body: Json = _normalize(definition, await aws.get_input_schema(_REGISTER_ACTION), "taskdefBody")
     containers: list[Json] = body["containerDefinitions"]
     unlogged = [container for container in containers if options.log_group and "logConfiguration" not in container]
     for container in unlogged:

@@ -58,9 +58,8 @@ class CloudWatchLog:
         """Return the name of the container's stream; "" if it is not known yet."""
         if prefix := self._options.get("awslogs-stream-prefix"):
             return f"{prefix}/{self._name}/{task['taskArn'].rpartition('/')[2]}"
-        return next(
-            (each.get("runtimeId", "") for each in task.get("containers", ()) if each["name"] == self._name), ""
-        )
+        runtime_ids = (each.get("runtimeId", "") for each in task.get("containers", ()) if each["name"] == self._name)
+        return next(runtime_ids, "")
 
     def _print_new(self, events: list[Json]) -> bool:
         new = [event for event in events if event["eventId"] not in self._recent]

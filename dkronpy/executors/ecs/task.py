@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Final, NamedTuple
+from typing import Final
 
 from dkronpy.core.options.shell import SHELL_ARGV
 from dkronpy.executors.contract import Context, Failed
@@ -72,15 +72,9 @@ _SIGNAL_EXIT_CODES: Final = (137, 143)
 """The exit codes after KILL and TERM, with which ECS ends the other containers once an essential one has ended."""
 
 
-class EcsTaskResult(NamedTuple):
-    """The result of a task. `problem` explains a failure if the exit code alone doesn't."""
-
-    exit_code: int
-    problem: str = ""
-
-
-def get_task_result(task: Json, definition: Json, service: str) -> EcsTaskResult:
-    """Return the result of a stopped task. Only its essential containers count, and the container named `service`."""
+def get_task_result(task: Json, definition: Json, service: str) -> tuple[int, str]:
+    """Return a stopped task's exit code, and an explanation if the code alone is not enough. Only the essential
+    containers count, and the container named `service`."""
     optional = {each["name"] for each in definition["containerDefinitions"] if each.get("essential") is False}
     counted = {each["name"] for each in definition["containerDefinitions"]} - (optional - {service})
     containers: list[Json] = [each for each in task.get("containers", ()) if each["name"] in counted]
@@ -90,12 +84,12 @@ def get_task_result(task: Json, definition: Json, service: str) -> EcsTaskResult
     if exited_normally and len(failed) < len(containers):
         failed = [each for each in failed if each["name"] == service or not _was_stopped_by_ecs(each)]
         if not failed:
-            return EcsTaskResult(0)
+            return 0, ""
     exit_code: int | None = next((each["exitCode"] for each in failed if "exitCode" in each), None)
     reasons = [f"container {each['name']}: {each['reason']}" for each in failed if each.get("reason")]
     if not exited_normally or exit_code is None:
         reasons.insert(0, f"ECS has stopped the task: {task.get('stoppedReason') or 'it gives no reason'}")
-    return EcsTaskResult(exit_code or 1, "; ".join(reasons))
+    return exit_code or 1, "; ".join(reasons)
 
 
 def _was_stopped_by_ecs(container: Json) -> bool:

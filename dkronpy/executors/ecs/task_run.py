@@ -6,6 +6,8 @@ import asyncio
 import math
 import secrets
 import time
+from asyncio import FIRST_COMPLETED
+from contextlib import aclosing
 from typing import Final
 
 from dkronpy.executors.contract import Context, Failed
@@ -31,8 +33,6 @@ _OWNER_PREFIX: Final = "dkron-"
 
 
 class EcsRun:
-    """One run of an `ecs` job."""
-
     def __init__(self, options: EcsOptions, context: Context) -> None:
         self._options = options
         self._context = context
@@ -48,7 +48,7 @@ class EcsRun:
 
     async def run(self) -> int:
         """Run the task, and return the exit code. Raises Failed."""
-        async with self._aws:
+        async with aclosing(self._aws):
             try:
                 definition = await ensure_task_definition(self._aws, self._options, RETRY_SECONDS)
             except AwsError as error:
@@ -94,17 +94,14 @@ class EcsRun:
         stopped = asyncio.create_task(self._stop_requested.wait())
         max_seconds = self._options.max_attempts * SECONDS_PER_ATTEMPT
         try:
-            in_time, _ = await asyncio.wait(
-                (waiter, stopped), timeout=max_seconds or None, return_when="FIRST_COMPLETED"
-            )
+            in_time, _ = await asyncio.wait((waiter, stopped), timeout=max_seconds or None, return_when=FIRST_COMPLETED)
             if not waiter.done():
                 if not in_time:
                     self.stop(self._options.kill_grace)
                 await self._stop_task(task["taskArn"], "its run was stopped", RETRY_SECONDS)
+                # The wait is in short steps, because another stop may shorten the grace period.
                 while not waiter.done() and (remaining := self._grace_deadline - asyncio.get_running_loop().time()) > 0:
-                    await asyncio.wait(
-                        (waiter,), timeout=min(remaining, POLL_INTERVAL_SECONDS)
-                    )  # another stop may shorten the grace
+                    await asyncio.wait((waiter,), timeout=min(remaining, POLL_INTERVAL_SECONDS))
             final_task = waiter.result() if waiter.done() else None
         except AwsError as error:
             print(f"dkron: the task can't be followed: {error}")
@@ -118,10 +115,10 @@ class EcsRun:
             raise Failed(f"the task has taken more than {max_seconds:g} s, so it was stopped: raise maxAttempts")
         if final_task is None:
             raise Failed("the run does not wait any longer for the task, which ECS is stopping")
-        end = get_task_result(final_task, definition, self._options.service)
-        if end.problem:
-            print(f"dkron: {end.problem}")
-        return end.exit_code
+        exit_code, problem = get_task_result(final_task, definition, self._options.service)
+        if problem:
+            print(f"dkron: {problem}")
+        return exit_code
 
     async def _wait_until_stopped(self, task: Json, logs: list[CloudWatchLog]) -> Json:
         """Copy the task's logs, and return the task once it has stopped. Raises AwsError and Failed."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from graphlib import TopologicalSorter
 from typing import Any, Final
 
 import grpc
@@ -52,8 +53,6 @@ class UnknownSymbolError(Exception):
 
 
 class ReflectionClient:
-    """The reflection service of a server."""
-
     def __init__(self, channel: aio.Channel, version: str, metadata: Metadata) -> None:
         pool = DescriptorPool()
         pool.Add(ParseDict(_REFLECTION_SCHEMA, FileDescriptorProto()))
@@ -97,16 +96,8 @@ async def find_method(channel: aio.Channel, service: str, name: str, metadata: M
 def _build_pool(files: dict[str, FileDescriptorProto]) -> DescriptorPool:
     """Return a pool with the types in these files. A file can only be added after the files that it imports."""
     pool = DescriptorPool()
-    pending = dict(files)
-
-    def add(name: str) -> None:
-        if file := pending.pop(name, None):
-            for dependency in file.dependency:
-                add(dependency)
-            pool.Add(file)
-
-    for name in files:
-        add(name)
+    for name in TopologicalSorter({name: file.dependency for name, file in files.items()}).static_order():
+        pool.Add(files[name])
     return pool
 
 

@@ -35,9 +35,8 @@ class GrpcOptions(TlsOptions, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         super().__post_init__()
         if not find_secret_names(self.url) and not URL_PATTERN.fullmatch(self.url):
-            raise ValueError(
-                "url: is not HOST:PORT/PACKAGE.SERVICE/METHOD: write it as localhost:9000/shop.Orders/Ship"
-            )
+            example = "localhost:9000/shop.Orders/Ship"
+            raise ValueError(f"url: is not HOST:PORT/PACKAGE.SERVICE/METHOD: write it as {example}")
         if not 0 <= self.code <= 16:
             raise ValueError("expectCode: is not a status code of gRPC: write a number from 0 to 16")
         if not self.tls and (self.certificate or self.key or self.authorities):

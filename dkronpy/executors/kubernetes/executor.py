@@ -8,14 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.executors.contract import Executor, Failed
-from dkronpy.executors.kubernetes.monitor import (
-    FINISHED_JOB_TTL_SECONDS,
-    KubernetesJobMonitor,
-    build_image_template,
-    build_manifest,
-    compute_deadline,
-    make_job_name,
-)
+from dkronpy.executors.kubernetes import monitor
 from dkronpy.executors.kubernetes.options import KubernetesOptions, PodTemplate, read_template
 from dkronpy.executors.owner import is_gone, this_run
 from dkronpy.util.kubernetes.access import ServiceAccount, find_service_account_problem
@@ -33,7 +26,7 @@ _DELETE_WITH_PODS: Final = {"propagationPolicy": "Background"}
 class Kubernetes(Executor[KubernetesOptions]):
     """Runs a Job in the Kubernetes cluster where the agent runs."""
 
-    _monitor: KubernetesJobMonitor | None = None
+    _monitor: monitor.KubernetesJobMonitor | None = None
 
     @classmethod
     def missing(cls) -> str:
@@ -44,9 +37,9 @@ class Kubernetes(Executor[KubernetesOptions]):
             account = ServiceAccount()
             template = self._load_template()
             namespace = self.options.namespace or template.namespace or account.namespace
-            name = make_job_name(self.context.job, secrets.token_hex(5))
+            name = monitor.make_job_name(self.context.job, secrets.token_hex(5))
             labels = {_SPOOL_LABEL: this_run().spool, _MARK_LABEL: this_run().mark}
-            job = build_manifest(self.options, self.context, template, name, labels)
+            job = monitor.build_manifest(self.options, self.context, template, name, labels)
             async with KubernetesClient(account) as client:
                 return await self._run(client, resource_path(namespace, "jobs"), job, template)
         except KubernetesError as error:
@@ -60,7 +53,7 @@ class Kubernetes(Executor[KubernetesOptions]):
 
     def _load_template(self) -> PodTemplate:
         if self.options.image:
-            return build_image_template(self.options)
+            return monitor.build_image_template(self.options)
         if self.options.template:
             return read_template(self.options.template)
         path = self.options.template_file
@@ -74,8 +67,8 @@ class Kubernetes(Executor[KubernetesOptions]):
         await _delete_orphans(client, jobs_path)
         try:
             created = await _create(client, jobs_path, job, job_path)
-            age_limit = partial(compute_deadline, self.options, template)
-            self._monitor = KubernetesJobMonitor(client, created, self.options.start_timeout, age_limit)
+            age_limit = partial(monitor.compute_deadline, self.options, template)
+            self._monitor = monitor.KubernetesJobMonitor(client, created, self.options.start_timeout, age_limit)
             result = await self._monitor.wait_for_result()
         finally:
             await _delete(client, job_path)
@@ -86,10 +79,8 @@ class Kubernetes(Executor[KubernetesOptions]):
 
 async def _delete_orphans(client: KubernetesClient, jobs_path: str) -> None:
     """Delete the Jobs whose runs on this node were killed before they could clean up."""
-    selector = f"{_SPOOL_LABEL}={this_run().spool}"
-    listing = await client.call(
-        "GET", jobs_path, retry_seconds=_CREATE_RETRY_SECONDS, labelSelector=selector, resourceVersion="0"
-    )
+    query = {"labelSelector": f"{_SPOOL_LABEL}={this_run().spool}", "resourceVersion": "0"}
+    listing = await client.call("GET", jobs_path, retry_seconds=_CREATE_RETRY_SECONDS, **query)
     for job in listing["items"]:
         if is_gone(job["metadata"]["labels"][_MARK_LABEL]):
             path = f"{jobs_path}/{job['metadata']['name']}"
@@ -111,7 +102,7 @@ async def _delete(client: KubernetesClient, job_path: str) -> None:
         await client.call_if_exists("DELETE", job_path, _DELETE_WITH_PODS, retry_seconds=_DELETE_RETRY_SECONDS)
     except KubernetesError as error:
         name = job_path.rpartition("/")[2]
-        minutes = FINISHED_JOB_TTL_SECONDS // 60
+        minutes = monitor.FINISHED_JOB_TTL_SECONDS // 60
         print(f"dkron: can't delete the Job {name}; Kubernetes does so {minutes} minutes after its end: {error}")
 
 

@@ -18,7 +18,7 @@ from dkronpy.executors.kubernetes.pod import ContainerLog, PodResult, PodStartPr
 from dkronpy.util.kubernetes.client import KubernetesClient, KubernetesError, resource_path
 from dkronpy.util.kubernetes.objects import Object
 
-DEADLINE_LEASE_SECONDS: Final = 900
+LEASE_SECONDS: Final = 900
 """The executor keeps the Job's deadline this far ahead. If the executor or its node dies, Kubernetes ends the Job."""
 FINISHED_JOB_TTL_SECONDS: Final = 3600
 """Kubernetes deletes a finished Job after this time, if the executor couldn't."""
@@ -66,7 +66,7 @@ def build_image_template(options: KubernetesOptions) -> PodTemplate:
 def compute_deadline(options: KubernetesOptions, template: PodTemplate, age: float) -> int:
     """Return `activeDeadlineSeconds` for a Job that is `age` seconds old. The limit that follows from the job's timeout
     includes a margin, so that the executor can stop the pod gracefully first."""
-    limits = [age + DEADLINE_LEASE_SECONDS]
+    limits = [age + LEASE_SECONDS]
     if options.timeout:
         limits.append(options.timeout + options.kill_grace + 60)
     if template.deadline is not None:
@@ -86,11 +86,8 @@ def _build_env(container: Object, options: KubernetesOptions, context: Context) 
     own: list[Object] = container.get("env") or []
     own_names = {variable.get("name") for variable in own}
     overriding = options.env.keys() | context.overrides.keys()
-    added = [
-        {"name": name, "value": _escape(text)}
-        for name, text in context.env.items()
-        if name in overriding or name not in own_names
-    ]
+    added_names = [name for name in context.env if name in overriding or name not in own_names]
+    added = [{"name": name, "value": _escape(context.env[name])} for name in added_names]
     return [*added, *(variable for variable in own if variable.get("name") not in overriding)]
 
 
@@ -114,7 +111,7 @@ def _merge_metadata(metadata: Object, labels: Mapping[str, str], annotations: Ma
 
 _FIRST_RENEWAL_SECONDS: Final = 10
 """The deadline is first renewed early, so that a missing permission shows at once."""
-_RENEWAL_INTERVAL_SECONDS: Final = DEADLINE_LEASE_SECONDS / 3
+_RENEWAL_INTERVAL_SECONDS: Final = LEASE_SECONDS / 3
 _POD_POLL_INTERVAL_SECONDS: Final = 2.0
 """A pod that is starting or being deleted is also checked without an event, because time limits apply to it."""
 _NODE_LOST_SECONDS: Final = 30
@@ -166,10 +163,7 @@ class KubernetesJobMonitor:
                 renewing = tasks.create_task(self._renew_deadline())
                 selector = f"job-name={self._name}"
                 watching = self._client.watch(
-                    self._pods_path,
-                    selector,
-                    retry_seconds=DEADLINE_LEASE_SECONDS,
-                    refresh_seconds=self._refresh_seconds,
+                    self._pods_path, selector, retry_seconds=LEASE_SECONDS, refresh_seconds=self._refresh_seconds
                 )
                 async with aclosing(watching):
                     ends = (end async for update in watching if (end := await self._on_pods(update, copy)) is not None)
@@ -178,9 +172,8 @@ class KubernetesJobMonitor:
                 for log in self._logs.values():
                     log.complete.set()
                 cut_short = self._stopping or time.monotonic() > self._deletion_deadline
-                await _finish_copying(
-                    copying, ended=() if cut_short or self._pod is None else pods.list_ended(self._pod)
-                )
+                ended = () if cut_short or self._pod is None else pods.list_ended(self._pod)
+                await _finish_copying(copying, ended)
         except* KubernetesError as group:
             problem = group.exceptions[0]
         else:
@@ -228,10 +221,8 @@ class KubernetesJobMonitor:
             self._deletion_deadline = min(self._deletion_deadline, time.monotonic() + grace + _NODE_LOST_SECONDS)
             if time.monotonic() < self._deletion_deadline:
                 return None
-            node = pod["spec"].get("nodeName", "")
-            return PodResult(
-                1, f"the pod does not end, so its node {node} is probably lost: {pods.describe_disruption(pod)}"
-            )
+            problem = f"the pod does not end, so its node {pod['spec'].get('nodeName', '')} is probably lost"
+            return PodResult(1, f"{problem}: {pods.describe_disruption(pod)}")
         # Init containers may work for any time. The start timeout begins again after them.
         if pods.is_initializing(pod):
             self._start_deadline = math.inf
@@ -261,12 +252,9 @@ class KubernetesJobMonitor:
         if self._early_result is not None:
             return None  # list the pods once more: one may have appeared meanwhile
         query = {"fieldSelector": f"involvedObject.uid={self._uid},type=Warning"}
-        events = (await self._client.call("GET", self._events_path, retry_seconds=DEADLINE_LEASE_SECONDS, **query))[
-            "items"
-        ]
-        return self._check_start(
-            PodStartProblem(f"the pod can't be created: {events[-1]['message']}") if events else None
-        )
+        events = (await self._client.call("GET", self._events_path, retry_seconds=LEASE_SECONDS, **query))["items"]
+        start_problem = PodStartProblem(f"the pod can't be created: {events[-1]['message']}") if events else None
+        return self._check_start(start_problem)
 
     async def _on_pod_removed(self, pod: Object, pod_result: PodResult | None) -> PodResult:
         """Return the result for a pod that was deleted. `pod_result` comes from its containers, if their end was seen.
@@ -286,7 +274,7 @@ class KubernetesJobMonitor:
     async def _fetch_job_result(self) -> PodResult | None:
         """Return the Job's result, or None while the Job is active."""
         deleted = PodResult(1, f"somebody has deleted the Job {self._name}")
-        job = await self._client.call_if_exists("GET", self._job_path, retry_seconds=DEADLINE_LEASE_SECONDS)
+        job = await self._client.call_if_exists("GET", self._job_path, retry_seconds=LEASE_SECONDS)
         if job is None:
             return deleted
         return pods.get_job_result(job) or (deleted if "deletionTimestamp" in job["metadata"] else None)
@@ -297,10 +285,7 @@ class KubernetesJobMonitor:
         await asyncio.sleep(_FIRST_RENEWAL_SECONDS)
         while (new := self._deadline(time.monotonic() - self._created)) > last:
             patch = {"spec": {"activeDeadlineSeconds": new}}
-            if (
-                await self._client.call_if_exists("PATCH", self._job_path, patch, retry_seconds=DEADLINE_LEASE_SECONDS)
-                is None
-            ):
+            if await self._client.call_if_exists("PATCH", self._job_path, patch, retry_seconds=LEASE_SECONDS) is None:
                 return  # the Job was deleted, which the watch of its pod reports
             last = new
             await asyncio.sleep(_RENEWAL_INTERVAL_SECONDS)

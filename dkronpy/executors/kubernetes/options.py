@@ -16,6 +16,7 @@ _GENERATED_LABELS: Final = frozenset(
 )
 """Kubernetes sets these labels for one Job. They are dropped from templates, which may be copied from an old Job."""
 _KEYS_CONTAINING_MODES: Final = frozenset(("configMap", "secret", "downwardAPI", "projected", "sources", "items"))
+_NAMESPACE_PATTERN: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
 class PodTemplate(NamedTuple):
@@ -89,9 +90,6 @@ def _filter_metadata(metadata: Object) -> Object:
     return {"labels": labels, "annotations": object_at(metadata, "annotations")}
 
 
-_NAMESPACE_PATTERN: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
-
-
 class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
     image: Annotated[str, "The image, such as alpine:3.20. For more than one container, write a template instead."] = ""
     command: Annotated[Command, "The command and its arguments. Default: the image's."] = ()
@@ -119,11 +117,7 @@ class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
         for name in ("mem_limit", "cpus"):
             if getattr(self, name) < 0:
                 raise ValueError(f"{name}: must not be negative")
-        if (
-            self.namespace
-            and not find_secret_names(self.namespace)
-            and not _NAMESPACE_PATTERN.fullmatch(self.namespace)
-        ):
+        if self.namespace and not (find_secret_names(self.namespace) or _NAMESPACE_PATTERN.fullmatch(self.namespace)):
             raise ValueError("namespace: must have at most 63 characters of a-z, 0-9 and '-'")
         if self.template and not find_secret_names(self.template):
             try:

@@ -1,5 +1,4 @@
-"""Interprets the status of a Kubernetes pod and of its Job, and copies the pod's logs, for the `kubernetes`
-executor."""
+"""Interprets the status of a pod and of its Job, and copies the pod's logs, for the `kubernetes` executor."""
 
 from __future__ import annotations
 
@@ -12,22 +11,15 @@ from http import HTTPStatus
 from typing import Final, NamedTuple
 
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
-from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.core.values.units import SECOND
 from dkronpy.executors._output import write_output
 from dkronpy.util.kubernetes.client import KubernetesClient, KubernetesError, KubernetesRetryPolicy, read_lines
 from dkronpy.util.kubernetes.objects import Object
 
 _NORMAL_WAITING_REASONS: Final = frozenset(("", "ContainerCreating", "PodInitializing"))
 _PERMANENT_IMAGE_REASONS: Final = frozenset(("InvalidImageName", "ErrImageNeverPull"))
-_IMAGE_REASONS: Final = frozenset(
-    (
-        *_PERMANENT_IMAGE_REASONS,
-        "ErrImagePull",
-        "ImagePullBackOff",
-        "RegistryUnavailable",
-        "ImageInspectError",
-        "SignatureValidationFailed",
-    )
+_IMAGE_REASONS: Final = _PERMANENT_IMAGE_REASONS.union(
+    ("ErrImagePull", "ImagePullBackOff", "RegistryUnavailable", "ImageInspectError", "SignatureValidationFailed")
 )
 _NORMAL_EXIT_REASONS: Final = frozenset(("", "Completed", "Error"))
 _FINAL_PHASES: Final = ("Succeeded", "Failed")
@@ -124,8 +116,7 @@ def get_pod_result(pod: Object, names: Iterable[str]) -> PodResult | None:
 
 
 def get_job_result(job: Object) -> PodResult | None:
-    """Return a Job's result, or None while it is active. `problem` is empty if the only cause is that its pod
-    failed."""
+    """Return a Job's result, or None while it is active. `problem` is empty if the only cause is a failed pod."""
     for condition in _conditions(job):
         if condition.get("status") != "True":
             continue
@@ -169,7 +160,7 @@ class PodLogCursor:
     """Tracks how far a log has been read, by the timestamp at the start of each line."""
 
     def __init__(self) -> None:
-        self._last_timestamp = b""
+        self._last_timestamp = ""
         self._count = 0
         """How many lines with the last timestamp have been read."""
         self._to_skip = 0
@@ -181,18 +172,19 @@ class PodLogCursor:
         self._to_skip = self._count
         if not self._last_timestamp:
             return {}
-        return {"sinceTime": format_rfc3339(_parse_time(self._last_timestamp) // SECOND * SECOND)}
+        return {"sinceTime": format_rfc3339(parse_rfc3339(self._last_timestamp) // SECOND * SECOND)}
 
     def accept_line(self, line: bytes) -> bytes | None:
         """Return a line without its timestamp, or None if the line has been read before."""
-        timestamp, _, text = line.partition(b" ")
-        if not _TIMESTAMP_PATTERN.fullmatch(timestamp):
+        first_word, _, text = line.partition(b" ")
+        if not _TIMESTAMP_PATTERN.fullmatch(first_word):
             return line  # an error message from the kubelet
+        timestamp = first_word.decode()
         if self._to_skip:
             if timestamp == self._last_timestamp:
                 self._to_skip -= 1
                 return None
-            if _parse_time(timestamp) < _parse_time(self._last_timestamp):
+            if parse_rfc3339(timestamp) < parse_rfc3339(self._last_timestamp):
                 return None
             self._to_skip = 0
         self._count = self._count + 1 if timestamp == self._last_timestamp else 1
@@ -225,7 +217,8 @@ class ContainerLog:
                 deadline = min(deadline, time.monotonic() + _FINAL_READ_TIMEOUT_SECONDS)
             try:
                 rest = await self._read()
-                broken, policy = False, KubernetesRetryPolicy()
+                broken = False
+                policy = KubernetesRetryPolicy()
             except KubernetesError as error:
                 is_permanent = not policy.should_retry(error)
                 if is_permanent and error.status == HTTPStatus.FORBIDDEN:
@@ -255,7 +248,3 @@ class ContainerLog:
         if new:
             # The write may block, and the executor must still react to signals.
             await asyncio.to_thread(write_output, b"".join(new))
-
-
-def _parse_time(timestamp: bytes) -> TimeNs:
-    return parse_rfc3339(timestamp.decode())

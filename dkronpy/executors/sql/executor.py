@@ -8,7 +8,6 @@ import re
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
 from decimal import Decimal, InvalidOperation
 from importlib import import_module
 from io import StringIO
@@ -19,18 +18,13 @@ import msgspec
 from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
-from dkronpy.executors.sql.transaction import (
-    UNCONFIRMED_COMMIT_REASON,
-    ChangeCount,
-    Row,
-    RowResult,
-    StatementTransaction,
-)
+from dkronpy.executors.sql.transaction import UNCONFIRMED_COMMIT_REASON, ChangeCount, Row, RowResult, SqlTransaction
 from dkronpy.plugins.options import Secret
 
 # ---- Writes rows as text.
 
 _CELL_ESCAPES: Final = str.maketrans({"\n": "\\n", "\r": "\\r", "\t": "\\t"})
+_JSON_ENCODER: Final = msgspec.json.Encoder(decimal_format="number", enc_hook=str)
 
 
 def format_value(value: Any) -> str:
@@ -48,9 +42,6 @@ def format_value(value: Any) -> str:
             return str(value)
 
 
-_JSON_ENCODER: Final = msgspec.json.Encoder(decimal_format="number", enc_hook=str)
-
-
 class RowFormatter(ABC):
     """Formats rows as text. Call `write` at least once, even without rows, to get the header."""
 
@@ -59,7 +50,6 @@ class RowFormatter(ABC):
         self._header_written = False
 
     def write(self, rows: Sequence[Row]) -> str:
-        """Return the text for the next rows."""
         head = "" if self._header_written else self._format_header(rows)
         self._header_written = True
         return head + "".join(map(self._format_row, rows))
@@ -87,10 +77,8 @@ class TableRowFormatter(RowFormatter):
         return self._align([_format_cell(value) for value in row])
 
     def _align(self, cells: Sequence[str]) -> str:
-        aligned = [
-            cell.rjust(width) if number else cell.ljust(width)
-            for cell, width, number in zip(cells, self._widths, self._is_numeric, strict=True)
-        ]
+        columns = zip(cells, self._widths, self._is_numeric, strict=True)
+        aligned = [cell.rjust(width) if is_number else cell.ljust(width) for cell, width, is_number in columns]
         return "  ".join(aligned).rstrip() + "\n"
 
 
@@ -102,14 +90,11 @@ class CsvRowFormatter(RowFormatter):
     """A line of names, then the rows. NULL is an empty field."""
 
     def _format_header(self, rows: Sequence[Row]) -> str:
-        return self._format_fields(self._columns)
+        return self._format_row(self._columns)
 
     def _format_row(self, row: Row) -> str:
-        return self._format_fields(["" if value is None else format_value(value) for value in row])
-
-    def _format_fields(self, fields: Sequence[str]) -> str:
         line = StringIO()
-        csv.writer(line, lineterminator="\n").writerow(fields)
+        csv.writer(line, lineterminator="\n").writerow("" if value is None else format_value(value) for value in row)
         return line.getvalue()
 
 
@@ -126,11 +111,7 @@ def _to_json_value(value: Any) -> Any:
     return format_value(value) if special else value
 
 
-ROW_FORMATTERS: Final[Mapping[str, type[RowFormatter]]] = {
-    "table": TableRowFormatter,
-    "csv": CsvRowFormatter,
-    "json": JsonRowFormatter,
-}
+ROW_FORMATTERS: Final = {"table": TableRowFormatter, "csv": CsvRowFormatter, "json": JsonRowFormatter}
 
 
 # ---- The condition under which a result makes a run fail.
@@ -167,9 +148,8 @@ class FailCondition(NamedTuple):
             return compare(format_value(value), self.value)
         number = _parse_number(str(int(value) if isinstance(value, bool) else value))
         if number is None:
-            raise Failed(
-                f"fail_if: {self.column} is {format_value(value)[:80]!r}, which can't be compared with {self.value}"
-            )
+            text = format_value(value)[:80]
+            raise Failed(f"fail_if: {self.column} is {text!r}, which can't be compared with {self.value}")
         return compare(number, self.value)
 
 
@@ -235,7 +215,6 @@ MODULES_BY_SCHEME: Final = {
     "mysql": "mysql",
     "mariadb": "mysql",
 }
-"""The module for each scheme of a URL."""
 
 
 class SqlOptions(ExecutorOptions, frozen=True):
@@ -278,7 +257,11 @@ class Sql(Executor[SqlOptions]):
     """Runs a statement on PostgreSQL, MySQL, MariaDB or SQLite, and writes its rows."""
 
     async def run(self) -> None:
-        async with self._open_transaction() as transaction:
+        name = MODULES_BY_SCHEME[self.options.url.partition(":")[0]]
+        if name in _DRIVER_PACKAGES and (missing := missing_package(_DRIVER_PACKAGES[name], name)):
+            raise Failed(missing)
+        transaction: SqlTransaction
+        async with import_module(f"dkronpy.executors.sql.{name}").transaction(self.options) as transaction:
             changed: ChangeCount | None = None
             try:
                 result = await transaction.execute(self.options.statement)
@@ -306,15 +289,6 @@ class Sql(Executor[SqlOptions]):
             count = result.count or 0
         if problem := check.find_problem(count):
             raise Failed(problem)
-
-    def _open_transaction(self) -> AbstractAsyncContextManager[StatementTransaction]:
-        """Open the database."""
-        name = MODULES_BY_SCHEME[self.options.url.partition(":")[0]]
-        if name in _DRIVER_PACKAGES and (missing := missing_package(_DRIVER_PACKAGES[name], name)):
-            raise Failed(missing)
-        module = import_module(f"dkronpy.executors.sql.{name}")
-        transaction: Callable[[SqlOptions], AbstractAsyncContextManager[StatementTransaction]] = module.transaction
-        return transaction(self.options)
 
     async def _print_rows(self, result: RowResult, check: FailConditionCheck) -> int:
         """Write the rows up to the limit, and return how many have been read."""

@@ -4,23 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 from typing import Any, Final, TypeVar
 
 import asyncmy
 from asyncmy import errors
 from asyncmy.cursors import Cursor, SSCursor
 
+from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
-from dkronpy.executors.sql.transaction import (
-    FETCH_BATCH_ROWS,
-    UNCONFIRMED_COMMIT_REASON,
-    ChangeCount,
-    Row,
-    RowResult,
-    StatementTransaction,
-    make_failure,
-)
+from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
 from dkronpy.storage.history.mysql.history import connect_options
 
 _INCOMPLETE_ROLLBACK_CODE: Final = 1196
@@ -31,22 +24,19 @@ T = TypeVar("T")
 
 
 @asynccontextmanager
-async def transaction(options: SqlOptions) -> AsyncGenerator[StatementTransaction]:
-    """Connect to the server."""
+async def transaction(options: SqlOptions) -> AsyncGenerator[SqlTransaction]:
     try:
         # MySQL can only commit after all rows are read, so the server must not send more rows than are needed.
         session = {"autocommit": False, "init_command": f"SET SESSION sql_select_limit = {options.max_rows_to_read}"}
         parameters = connect_options(options.url, options.password) | session
         connection = await asyncmy.connect(**parameters)
-        try:
+        with closing(connection):  # closing undoes what is not committed
             await connection.query("SAVEPOINT dkron")
             yield _MysqlTransaction(connection, parameters)
-        finally:
-            connection.close()  # undoes what is not committed
     except errors.MySQLError as error:
-        raise make_failure("MySQL", _error_text(error)) from error
+        raise base.make_failure("MySQL", _error_text(error)) from error
     except (OSError, ValueError) as error:
-        raise make_failure("MySQL", error) from error
+        raise base.make_failure("MySQL", error) from error
 
 
 def _error_text(error: Exception) -> object:
@@ -66,9 +56,8 @@ def _forget_rows(connection: Any) -> None:
         connection._result.unbuffered_active = False
 
 
-class _MysqlTransaction(StatementTransaction):
-    """A transaction that begins with the savepoint `dkron`. If the savepoint is gone, MySQL has committed
-    implicitly."""
+class _MysqlTransaction(SqlTransaction):
+    """A transaction that begins with the savepoint `dkron`. If that is gone, MySQL has committed implicitly."""
 
     def __init__(self, connection: asyncmy.Connection, parameters: dict[str, Any]) -> None:
         self._connection = connection
@@ -85,7 +74,8 @@ class _MysqlTransaction(StatementTransaction):
         try:
             return await asyncio.shield(reading)
         except errors.MySQLError as error:
-            self._ended, self._deadlock = True, error.args[:1] == (_DEADLOCK_CODE,)
+            self._ended = True
+            self._deadlock = error.args[:1] == (_DEADLOCK_CODE,)
             raise
 
     async def _finish(self) -> None:
@@ -108,7 +98,7 @@ class _MysqlTransaction(StatementTransaction):
 
     async def commit(self) -> None:
         await self._finish()
-        self._no_rollback_reason = UNCONFIRMED_COMMIT_REASON
+        self._no_rollback_reason = base.UNCONFIRMED_COMMIT_REASON
         await self._connection.commit()
 
     async def abandon(self) -> str:
@@ -130,11 +120,8 @@ class _MysqlTransaction(StatementTransaction):
 
     async def _interrupt(self) -> None:
         """Kill the statement, which would keep running after a disconnect, and read the rest of its response."""
-        other = await asyncmy.connect(**self._parameters)
-        try:
+        with closing(await asyncmy.connect(**self._parameters)) as other:
             await other.query(f"KILL QUERY {self._connection.thread_id()}")
-        finally:
-            other.close()
         with suppress(errors.MySQLError):  # the statement now fails as interrupted
             if self._reading is not None:
                 await self._reading

@@ -10,20 +10,12 @@ from typing import Final
 import asyncpg
 from asyncpg.transaction import Transaction as Changes
 
+from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
-from dkronpy.executors.sql.transaction import (
-    FETCH_BATCH_ROWS,
-    NO_TRANSACTION_REASON,
-    UNCONFIRMED_COMMIT_REASON,
-    ChangeCount,
-    Row,
-    RowResult,
-    StatementTransaction,
-    make_failure,
-)
+from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
 from dkronpy.util.tls.outgoing import explain_connection_error
 
-_CONNECTION_TIMEOUT_SECONDS: Final = 30
+_TIMEOUT_SECONDS: Final = 30  # for opening and for closing a connection
 _SERVER_PATTERN: Final = re.compile(r"\w+://(?:[^/?#]*@)?([^/?#@]+)(?:[/?][^@]*)?")
 """Finds the host and port in a URL. It doesn't match if a later @ shows that they could be part of a password."""
 _NEEDS_AUTOCOMMIT_ERRORS: Final = (asyncpg.ActiveSQLTransactionError, asyncpg.InvalidTransactionTerminationError)
@@ -31,8 +23,7 @@ _NEEDS_AUTOCOMMIT_ERRORS: Final = (asyncpg.ActiveSQLTransactionError, asyncpg.In
 
 
 @asynccontextmanager
-async def transaction(options: SqlOptions) -> AsyncGenerator[StatementTransaction]:
-    """Connect to the server."""
+async def transaction(options: SqlOptions) -> AsyncGenerator[SqlTransaction]:
     try:
         connection = await _connect(options)
         try:
@@ -40,34 +31,29 @@ async def transaction(options: SqlOptions) -> AsyncGenerator[StatementTransactio
             await driver_transaction.start()
             yield _PostgresTransaction(connection, driver_transaction)
         finally:
-            await connection.close(timeout=_CONNECTION_TIMEOUT_SECONDS)  # undoes what is not committed
+            await connection.close(timeout=_TIMEOUT_SECONDS)  # undoes what is not committed
     # The OverflowError comes from a port number that is too large.
     except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError, ValueError, OverflowError) as error:
-        raise make_failure("PostgreSQL", error) from error
+        raise base.make_failure("PostgreSQL", error) from error
 
 
 async def _connect(options: SqlOptions) -> asyncpg.Connection:
     """Connect to the server. The driver's errors lack the server's name, so raise Failed with that name."""
+    settings = {"application_name": "dkronpy"}
+    password = options.password or None
     try:
-        return await asyncpg.connect(
-            options.url,
-            password=options.password or None,
-            timeout=_CONNECTION_TIMEOUT_SECONDS,
-            server_settings={"application_name": "dkronpy"},
-        )
+        return await asyncpg.connect(options.url, password=password, timeout=_TIMEOUT_SECONDS, server_settings=settings)
     except OSError as error:
         server = _SERVER_PATTERN.fullmatch(options.url)
         if server is None or isinstance(error, FileNotFoundError | PermissionError):  # a certificate file
             raise
-        why = (
-            f"no answer within {_CONNECTION_TIMEOUT_SECONDS} s"
-            if isinstance(error, TimeoutError)
-            else explain_connection_error(error)
-        )
-        raise make_failure("PostgreSQL", f"no connection to {server[1]} ({why})") from error
+        why = f"no answer within {_TIMEOUT_SECONDS} s"
+        if not isinstance(error, TimeoutError):
+            why = explain_connection_error(error)
+        raise base.make_failure("PostgreSQL", f"no connection to {server[1]} ({why})") from error
 
 
-class _PostgresTransaction(StatementTransaction):
+class _PostgresTransaction(SqlTransaction):
     def __init__(self, connection: asyncpg.Connection, driver_transaction: Changes) -> None:
         self._connection = connection
         self._transaction = driver_transaction
@@ -81,7 +67,7 @@ class _PostgresTransaction(StatementTransaction):
             status = prepared.get_statusmsg()
         except _NEEDS_AUTOCOMMIT_ERRORS:
             await self._transaction.rollback()
-            self._no_rollback_reason = NO_TRANSACTION_REASON
+            self._no_rollback_reason = base.NO_TRANSACTION_REASON
             status = await self._connection.execute(statement)
         count = status.rpartition(" ")[2]
         return ChangeCount(int(count) if count.isdecimal() else None)
@@ -89,7 +75,7 @@ class _PostgresTransaction(StatementTransaction):
     async def commit(self) -> None:
         if not self._connection.is_in_transaction():
             return
-        self._no_rollback_reason = UNCONFIRMED_COMMIT_REASON
+        self._no_rollback_reason = base.UNCONFIRMED_COMMIT_REASON
         try:
             await self._transaction.commit()
         except asyncpg.PostgresError as error:

@@ -11,17 +11,9 @@ from pathlib import Path
 from typing import Final, ParamSpec, TypeVar
 
 from dkronpy.executors.contract import Failed
+from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
-from dkronpy.executors.sql.transaction import (
-    FETCH_BATCH_ROWS,
-    NO_TRANSACTION_REASON,
-    UNCONFIRMED_COMMIT_REASON,
-    ChangeCount,
-    Row,
-    RowResult,
-    StatementTransaction,
-    make_failure,
-)
+from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
 
 _BUSY_TIMEOUT_SECONDS: Final = 10
 
@@ -30,37 +22,31 @@ T = TypeVar("T")
 
 
 @asynccontextmanager
-async def transaction(options: SqlOptions) -> AsyncGenerator[StatementTransaction]:
+async def transaction(options: SqlOptions) -> AsyncGenerator[SqlTransaction]:
     """Open the file, which must exist."""
     path = options.url.partition(":")[2]
     try:
-        connection = _open(path)
-        try:
+        # Closing the connection undoes what is not committed.
+        with closing(_open(path)) as connection, closing(connection.cursor()) as cursor:
             connection.execute("BEGIN")
-            with closing(connection.cursor()) as cursor:
-                yield _SqliteTransaction(connection, cursor)
-        finally:
-            connection.close()  # undoes what is not committed
+            yield _SqliteTransaction(connection, cursor)
     except (sqlite3.Error, sqlite3.Warning) as error:
-        raise make_failure(path, error) from error
+        raise base.make_failure(path, error) from error
 
 
 def _open(name: str) -> sqlite3.Connection:
     path = Path(name).expanduser().absolute()
     if not path.is_file():
         raise Failed(f"{path} is not a file on this node")
+    uri = f"{path.as_uri()}?mode=rw"
     connection = sqlite3.connect(
-        f"{path.as_uri()}?mode=rw",
-        uri=True,
-        timeout=_BUSY_TIMEOUT_SECONDS,
-        isolation_level=None,
-        check_same_thread=False,
+        uri, uri=True, timeout=_BUSY_TIMEOUT_SECONDS, isolation_level=None, check_same_thread=False
     )
     connection.text_factory = partial(bytes.decode, errors="replace")  # SQLite doesn't check that text is UTF-8
     return connection
 
 
-class _SqliteTransaction(StatementTransaction):
+class _SqliteTransaction(SqlTransaction):
     def __init__(self, connection: sqlite3.Connection, cursor: sqlite3.Cursor) -> None:
         self._connection = connection
         self._cursor = cursor
@@ -83,7 +69,7 @@ class _SqliteTransaction(StatementTransaction):
             if "within a transaction" not in str(error):  # VACUUM, among others
                 raise
             cursor.execute("ROLLBACK")
-            self._no_rollback_reason = NO_TRANSACTION_REASON
+            self._no_rollback_reason = base.NO_TRANSACTION_REASON
             await self._run_in_thread(cursor.execute, statement)
         if not cursor.description:
             return ChangeCount(cursor.rowcount if cursor.rowcount >= 0 else None)
@@ -99,5 +85,5 @@ class _SqliteTransaction(StatementTransaction):
             await self._run_in_thread(self._connection.commit)
         except asyncio.CancelledError:
             if not self._connection.in_transaction:
-                self._no_rollback_reason = UNCONFIRMED_COMMIT_REASON
+                self._no_rollback_reason = base.UNCONFIRMED_COMMIT_REASON
             raise

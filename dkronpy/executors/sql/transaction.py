@@ -21,8 +21,7 @@ class RowResult(NamedTuple):
 
 
 class ChangeCount(NamedTuple):
-    """The result of a statement that returns no rows. `count` is the number of changed rows, if it has such a
-    number."""
+    """The result of a statement that returns no rows. `count` is the number of changed rows, if there is one."""
 
     count: int | None
 
@@ -31,7 +30,7 @@ NO_TRANSACTION_REASON: Final = "the statement ran outside of a transaction"
 UNCONFIRMED_COMMIT_REASON: Final = "the commit was not confirmed"
 
 
-class StatementTransaction(ABC):
+class SqlTransaction(ABC):
     """Runs one statement. Uncommitted changes are rolled back when the connection closes, at the latest."""
 
     _no_rollback_reason = ""

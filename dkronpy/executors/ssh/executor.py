@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 from dkronpy.executors.contract import Executor, missing_package
@@ -23,13 +24,10 @@ class Ssh(Executor[SshOptions]):
 
         options = self.options
         address = parse_address(self.options.host)
-        connection = await connect(address, options)
-        try:
+        with closing(await connect(address, options)) as connection:
             self.command = RemoteCommand(connection, str(address))
             await self.command.start(options.command, self.context.env, options.input, shell=options.shell)
             return await self.command.wait_for_exit_code()
-        finally:
-            connection.close()
 
     async def end(self, grace: float) -> None:
         if self.command is None:

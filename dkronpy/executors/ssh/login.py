@@ -5,14 +5,12 @@ from __future__ import annotations
 import re
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 
 import asyncssh
 
 from dkronpy.executors.contract import Failed, missing_package
-
-if TYPE_CHECKING:
-    from dkronpy.executors.ssh.options import SshAddress, SshOptions
+from dkronpy.executors.ssh.options import SshAddress, SshOptions
 
 SSH_FAILURE_EXIT_CODE: Final = 255
 """The command `ssh` uses the same exit code for its own failures."""

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
     from typing import Any
 
 _MFD_CLOEXEC = 1
-_PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # the numbers of the system calls
+_SYS_PIDFD_SEND_SIGNAL = 424
+_SYS_PIDFD_OPEN = 434
 _SPAWN_FLAGS = 0x04 | 0x08 | 0x80  # POSIX_SPAWN_SETSIGDEF, POSIX_SPAWN_SETSIGMASK, POSIX_SPAWN_SETSID
 _OPAQUE_WORDS = 64  # room for any of the C library's structures for posix_spawn; the largest has 336 bytes
 
@@ -32,12 +33,12 @@ def create_memory_file(name: str) -> int:
 
 def pidfd_open(pid: int) -> int:
     """Return a descriptor that refers to this process, even once another one has its pid. Raises OSError."""
-    return _system_call(_PIDFD_OPEN, pid, 0)
+    return _system_call(_SYS_PIDFD_OPEN, pid, 0)
 
 
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Send a signal to the process of a pidfd. Raises OSError."""
-    _system_call(_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
+    _system_call(_SYS_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
 
 
 def spawn_in_session(
@@ -50,10 +51,7 @@ def spawn_in_session(
     blocked: Iterable[int] = (),
 ) -> int:
     """Start a process in a session of its own, and return its pid. `actions` are the file actions of `os.posix_spawn`.
-    The signals in `default` get their default action, and only those in `blocked` are blocked.
-
-    Raises: OSError, ValueError.
-    """
+    The signals in `default` get their default action, and only `blocked` are blocked. Raises OSError and ValueError."""
     try:
         return os.posix_spawn(
             path, list(argv), env, file_actions=actions, setsid=True, setsigdef=default, setsigmask=blocked

@@ -27,16 +27,8 @@ log = logging.getLogger(__name__)
 MARK_VARIABLE: Final = "DKRON_RUN"
 """The environment variable that marks the processes of an execution. Its value identifies the execution."""
 
-_SIGNALS_TO_RESET: Final = (
-    signal.SIGPIPE,
-    signal.SIGXFSZ,
-    signal.SIGINT,
-    signal.SIGQUIT,
-    signal.SIGHUP,
-    signal.SIGTERM,
-)
-"""Signals that a job must not inherit as ignored. Python ignores the first two, and the agent's parent may have ignored
-others."""
+_RESET_SIGNALS: Final = (signal.SIGPIPE, signal.SIGXFSZ, signal.SIGINT, signal.SIGQUIT, signal.SIGHUP, signal.SIGTERM)
+"""A job must not inherit these as ignored. Python ignores the first two, and the agent's parent may ignore others."""
 _INACCESSIBLE_ERRORS: Final = (FileNotFoundError, ProcessLookupError, PermissionError)
 """The errors from reading /proc if the process has ended, or belongs to a user whom the runner can't become."""
 _TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
@@ -53,8 +45,7 @@ class UnixAccount(NamedTuple):
 
 
 class ProcessInfo(NamedTuple):
-    """A process as shown in /proc. `ticks` is its start time, which distinguishes it from others with the same pid.
-    `rss` is in bytes."""
+    """A process in /proc. Its start time, `ticks`, tells it from others with the same pid. `rss` is in bytes."""
 
     pid: int
     parent: int
@@ -99,10 +90,7 @@ def spawn(
     process calls `as_user` once it has changed its user. It runs after a fork, so it must take no lock.
 
     The process's end of the pipe is open for reading too. So the pipe stays intact while no runner reads it, and
-    writing to it never fails.
-
-    Raises: OSError, ValueError, subprocess.SubprocessError.
-    """
+    writing to it never fails. Raises OSError, ValueError and SubprocessError."""
     earliest = _ticks_since_boot()
     pipe, spare = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     os.close(spare)
@@ -126,7 +114,7 @@ def _spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int,
     redirections = [(os.POSIX_SPAWN_DUP2, source, target) for source, target in ((stdin, 0), (output, 1), (output, 2))]
     raised = _lower_file_limit()
     try:
-        return libc.spawn_in_session(path, argv, env, redirections, default=_SIGNALS_TO_RESET)
+        return libc.spawn_in_session(path, argv, env, redirections, default=_RESET_SIGNALS)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, raised)
 
@@ -140,8 +128,7 @@ def _fork(
     stdin: int,
     output: int,
 ) -> int:
-    """Start a process with fork. `_spawn` is three times as fast, but can't change the user or pass high
-    descriptors."""
+    """Start a process with fork. `_spawn` is three times as fast, but can't change users or pass high descriptors."""
     if account is not None:
         os.fchown(output, account.uid, account.gid)  # lets the process open /dev/stdout
     popen = subprocess.Popen(
@@ -164,7 +151,7 @@ def _fork(
 
 def _prepare_child(as_user: Callable[[], None] | None) -> None:
     _lower_file_limit()
-    for signum in _SIGNALS_TO_RESET:
+    for signum in _RESET_SIGNALS:
         signal.signal(signum, signal.SIG_DFL)
     if as_user is not None:
         as_user()
@@ -245,20 +232,19 @@ def find_process_tree(all_processes: Sequence[ProcessInfo], main: MainProcess, m
     """
     # The kernel doesn't reuse the number of a group or session that has members. So if another process has this pid,
     # the group and the session are gone.
-    main_pid = main.pid
-    reused = any(process.pid == main_pid and not main.matches(process) for process in all_processes)
+    reused = any(process.pid == main.pid and not main.matches(process) for process in all_processes)
     variable = f"{MARK_VARIABLE}={mark}".encode() if mark else b""
     members: dict[int, ProcessInfo] = {}
     frontier = [
         process
         for process in all_processes
-        if (not reused and main_pid in (process.pid, process.group, process.session))
+        if (not reused and main.pid in (process.pid, process.group, process.session))
         or (variable and _has_variable(process.pid, variable))
     ]
     while frontier:
         members |= {process.pid: process for process in frontier}
         frontier = [process for process in all_processes if process.parent in members and process.pid not in members]
-    return sorted(members.values(), key=lambda process: process.pid != main_pid)
+    return sorted(members.values(), key=lambda process: process.pid != main.pid)
 
 
 def find_main_process(mark: str) -> MainProcess | None:

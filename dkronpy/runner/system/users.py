@@ -30,7 +30,6 @@ class JobUser(NamedTuple):
 
 
 def needs_user_lookup(config: ShellConfig) -> bool:
-    """Whether a command can only start after `look_up_user`."""
     return bool(config.user or config.clean_env)
 
 
@@ -74,15 +73,12 @@ def _look_up_su(user: str, group: str) -> JobUser:
         return JobUser(UnixAccount(entry.pw_uid, gid, list_groups(entry.pw_name, gid)), variables)
     if (entry.pw_uid, gid) == (os.geteuid(), os.getegid()):
         return JobUser(None, variables)
-    raise NotStartedError(
-        f"su: this node can't run jobs as {user!r}: add the drop-in deploy/systemd/job-users.conf to its unit, or run "
-        "the agent as root"
-    )
+    fix = "add the drop-in deploy/systemd/job-users.conf to its unit, or run the agent as root"
+    raise NotStartedError(f"su: this node can't run jobs as {user!r}: {fix}")
 
 
 def list_groups(user: str, gid: int) -> list[int]:
-    """Return a user's groups. `os.getgrouplist` would hold the interpreter's lock while it waits, and block all
-    threads."""
+    """Return a user's groups. `os.getgrouplist` would block all threads, because it holds the interpreter's lock."""
     count = ctypes.c_int(64)
     while True:
         groups = (ctypes.c_uint32 * count.value)()

@@ -21,7 +21,8 @@ _POLL_INTERVAL_SECONDS: Final = 0.1
 _PIDFD_GET_INFO: Final = 0xC040FF0B  # _IOWR(0xFF, 11, 64 bytes): linux/pidfd.h
 _PIDFD_INFO_EXIT: Final = 1 << 3
 _PIDFD_STATUS_OFFSET: Final = 60  # offset of the wait status in struct pidfd_info
-_STAT_THREADS, _STAT_EXIT_CODE = 17, 49  # fields of /proc/PID/stat, counted from the one after the name
+_STAT_THREADS: Final = 17  # fields of /proc/PID/stat, counted from the one after the name
+_STAT_EXIT_CODE: Final = 49
 
 
 class ProcessWatch:

@@ -10,7 +10,7 @@ import os, uvloop
 from dkronpy.runner.child import run_child
 
 os.register_at_fork(before=lambda: print("forked"))
-print(uvloop.run(run_child("json.tool", "--compact", given=b"[1, 2]")).stdout.decode(), end="")
+print(uvloop.run(run_child("json.tool", "--compact", stdin=b"[1, 2]")).stdout.decode(), end="")
 """
 
 

@@ -15,6 +15,7 @@ from dkronpy.core.options.shell import ShellConfig
 from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.journal import Accepted
 from dkronpy.runner.local_execution import LocalExecution
+from dkronpy.runner.shell import Launcher
 from dkronpy.runner.spool import SpoolOutput
 from dkronpy.runner.supervisor import ProcessSupervisor
 from dkronpy.runner.system import process
@@ -45,7 +46,7 @@ class Listener:
 @pytest.fixture
 async def supervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ProcessSupervisor:
     monkeypatch.setattr(process, "become_subreaper", lambda: None)
-    return ProcessSupervisor(Listener(), {}, "spool", RunDirectories(tmp_path))
+    return ProcessSupervisor(Listener(), Launcher({}, RunDirectories(tmp_path)), "spool")
 
 
 def ended(supervisor: ProcessSupervisor, spool: Path, timeout: int = 0) -> LocalExecution:

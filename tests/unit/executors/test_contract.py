@@ -108,7 +108,7 @@ def test_problems_name_the_option_and_the_fix(config, field, message):
 def test_a_broken_package_is_reported_and_others_work(monkeypatch, caplog):
     broken = EntryPoint("broken", "no.such.module:Class", EXECUTORS)
     monkeypatch.setattr(
-        found, "_find_entry_points", lambda: {"broken": broken, "count": EntryPoint("count", f"{__name__}:Count", "")}
+        found, "offered", lambda *_: {"broken": broken, "count": EntryPoint("count", f"{__name__}:Count", "")}
     )
     assert found.installed().keys() == {"count"}
     assert re.search(r"executor broken.*no.such.module:Class.*import", caplog.text)
@@ -133,9 +133,7 @@ def test_no_package_can_stop_an_agent(monkeypatch, tmp_path, caplog):
         "long": "asking:Long",
         "a,b": "asking",
     }
-    monkeypatch.setattr(
-        found, "_find_entry_points", lambda: {name: EntryPoint(name, at, "") for name, at in entries.items()}
-    )
+    monkeypatch.setattr(found, "offered", lambda *_: {name: EntryPoint(name, at, "") for name, at in entries.items()})
     (asking,) = found.installed().values()
     assert "ZeroDivisionError" in asking.missing
     assert found.installed(), "agents look often"

@@ -139,16 +139,18 @@ def test_which_container_decides(codes, service, exit_code):
 )
 def test_what_the_exit_code_does_not_say(why, main, end):
     containers = [{"name": "main", **main}, {"name": "proxy", "exitCode": 0}]
-    result = get_task_result({"stopCode": why, "stoppedReason": "so", "containers": containers}, DEFINITION, "")
-    assert result.exit_code == end[0]
-    assert result.problem.endswith(end[1])
-    assert result.problem.count(":") == end[1].count(":")  # no further reason
+    code, explanation = get_task_result(
+        {"stopCode": why, "stoppedReason": "so", "containers": containers}, DEFINITION, ""
+    )
+    assert code == end[0]
+    assert explanation.endswith(end[1])
+    assert explanation.count(":") == end[1].count(":")  # no further reason
 
 
 def test_a_task_without_containers_has_failed():
-    result = get_task_result({}, DEFINITION, "")
-    assert result.exit_code == 1
-    assert "no reason" in result.problem
+    code, explanation = get_task_result({}, DEFINITION, "")
+    assert code == 1
+    assert "no reason" in explanation
 
 
 def test_a_node_without_credentials():

@@ -15,7 +15,7 @@ from dkronpy.executors import found
 from dkronpy.executors.contract import Context
 from dkronpy.executors.kubernetes import pod as pods
 from dkronpy.executors.kubernetes.monitor import (
-    DEADLINE_LEASE_SECONDS,
+    LEASE_SECONDS,
     KubernetesJobMonitor,
     build_image_template,
     build_manifest,
@@ -137,7 +137,7 @@ def test_an_object_becomes_a_template():
 
 def test_kubernetes_ends_a_job_that_nobody_follows():
     template = read_template(POD)
-    assert compute_deadline(KubernetesOptions(image="a"), template, 1000.5) == 1001 + DEADLINE_LEASE_SECONDS
+    assert compute_deadline(KubernetesOptions(image="a"), template, 1000.5) == 1001 + LEASE_SECONDS
     assert compute_deadline(KubernetesOptions(image="a", timeout=60, kill_grace=10), template, 1000) == 130
     assert compute_deadline(KubernetesOptions(image="a"), template._replace(deadline=5), 0) == 5
 

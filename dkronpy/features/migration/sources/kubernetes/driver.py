@@ -4,8 +4,7 @@ other side the later fires. Each `subject` is a dkronpy job with its `counterpar
 
 Kubernetes' controller acts on a cached CronJob, so it can start a Job just after a suspension. Therefore no CronJob is
 suspended near a fire, and its last fire is only read once the controller has had time to notice. Before a CronJob is
-resumed, the cutover time becomes its last fire, so that it catches up nothing. An annotation records each change's
-time."""
+resumed, the cutover time becomes its last fire, so that it catches up nothing. An annotation dates each change."""
 
 from __future__ import annotations
 
@@ -59,10 +58,8 @@ class KubernetesDriver(SchedulerDriver):
             objects = [item for _, item in flatten_lists(read_documents(decode_text(data), "the file"))]
             cron_jobs = msgspec.convert([item for item in objects if item.get("kind") == "CronJob"], list[CronJob])
             jobs = msgspec.convert([item for item in objects if item.get("kind") == "Job"], list[BatchJob])
-            times = [
-                *(item.last_scheduled_at for item in cron_jobs),
-                *(job.run.finished or job.run.started for job in jobs),
-            ]
+            times = [item.last_scheduled_at for item in cron_jobs]
+            times += [job.run.finished or job.run.started for job in jobs]
             observations = [_observe_saved(subject, cron_jobs, jobs, max(times)) for subject in subjects if times]
         except (ValueError, msgspec.DecodeError) as error:
             raise ValueError(f"{error}: {fix}") from error
@@ -88,8 +85,7 @@ async def _run_all(
     step: Callable[[CronJobsApi, MigratingJob], Awaitable[_Result]],
     on_error: Callable[[str, Exception], _Result],
 ) -> list[_Result]:
-    """Run `step` for each subject concurrently. If it fails, `on_error` makes the result from the job's name and the
-    error."""
+    """Run `step` for each subject concurrently. If it fails, the result is `on_error(job name, error)`."""
     kubeconfig = os.environ.get("KUBECONFIG", "").partition(os.pathsep)[0]
     try:
         access = find_access(kubeconfig, "set KUBECONFIG for the agent")

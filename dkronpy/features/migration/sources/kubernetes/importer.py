@@ -15,35 +15,22 @@ from dkronpy.core.model.names import UniqueNameGenerator, is_numbered_variant, t
 from dkronpy.core.schedule.zone_names import load_zone, suggest_zone_name
 from dkronpy.core.values.scalars import scalar_text
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
+from dkronpy.features.migration.importer import imported_job
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import DkronDialect
-from dkronpy.features.migration.importer.imported_job import (
-    UNLIMITED_CATCHUP_WINDOW,
-    ImportedJob,
-    JobDraft,
-    SourceFires,
-    with_name,
-)
+from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft, SourceFires, with_name
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.dkron.schedules import NAMED_SCHEDULES, dkron_fires, translate_schedule
-from dkronpy.features.migration.sources.kubernetes.pods import (
-    add_executor,
-    boolean_at,
-    integer_at,
-    note_left_out,
-    text_at,
-)
+from dkronpy.features.migration.sources.kubernetes import pods
+from dkronpy.features.migration.sources.kubernetes.pods import boolean_at, integer_at, note_left_out, text_at
 from dkronpy.util.files.documents import FileDocument, read_documents
 from dkronpy.util.kubernetes.objects import Object, object_at
 
 _CONCURRENCY_POLICIES: Final = {"Allow": "allow", "Forbid": "queue_newest", "Replace": "cancel_other"}
 _SCHEDULE_MACROS: Final = frozenset(NAMED_SCHEDULES) - {"@minutely"}
-_IMPORTED_SPEC_FIELDS: Final = frozenset(
-    {"schedule", "timeZone", "concurrencyPolicy", "startingDeadlineSeconds", "suspend", "jobTemplate"}
-)
-_IMPORTED_JOB_FIELDS: Final = frozenset(
-    {"backoffLimit", "activeDeadlineSeconds", "template", "ttlSecondsAfterFinished"}
-)
+# The fields that are imported.
+_SPEC_FIELDS: Final = ("schedule", "timeZone", "concurrencyPolicy", "startingDeadlineSeconds", "suspend", "jobTemplate")
+_JOB_FIELDS: Final = ("backoffLimit", "activeDeadlineSeconds", "template", "ttlSecondsAfterFinished")
 _MAX_METADATA_CHARS: Final = 1000
 _MAX_METADATA_ENTRIES: Final = 90
 _HELM_TEMPLATE_PATTERN: Final = re.compile(
@@ -91,9 +78,7 @@ def read_cron_jobs(
     return jobs
 
 
-def keep_stored_names(
-    imported: Iterable[ImportedJob], stored: Iterable[Mapping[str, Any]], prefix: str
-) -> list[ImportedJob]:
+def keep_stored_names(imported: Iterable[ImportedJob], stored: Iterable[Object], prefix: str) -> list[ImportedJob]:
     """Give the jobs the names that an earlier import gave them. CronJobs with the same name in several namespaces get
     numbered names, which must not change. `stored` has all jobs on the server."""
     stored_names: defaultdict[str, list[str]] = defaultdict(list)
@@ -144,28 +129,20 @@ def _convert_cron_job(draft: JobDraft, manifest: Object, names: UniqueNameGenera
     job = object_at(job_template, "spec", "spec.jobTemplate.")
     _convert_schedule(draft, spec)
     _convert_policies(draft, spec, job)
-    add_executor(draft, job_template, text_at(metadata, "namespace"), runtime)
-    texts = {
-        key: scalar_text(value) or ""
-        for section in ("labels", "annotations")
-        for key, value in object_at(metadata, section).items()
-    }
+    pods.add_executor(draft, job_template, text_at(metadata, "namespace"), runtime)
+    entries = {**object_at(metadata, "labels"), **object_at(metadata, "annotations")}
+    texts = {key: scalar_text(value) or "" for key, value in entries.items()}
     fitting = {key: value for key, value in texts.items() if key and max(len(key), len(value)) <= _MAX_METADATA_CHARS}
     if texts != fitting:
-        draft.add_change(
-            ChangeKind.LEFT_OUT,
-            f"some labels and annotations are too long and are not imported: {', '.join({*texts} - {*fitting})}",
-        )
-    draft.document["metadata"] = {
-        **dict(list(fitting.items())[:_MAX_METADATA_ENTRIES]),
-        "imported_from": draft.location,
-    }
+        keys = ", ".join({*texts} - {*fitting})
+        draft.add_change(ChangeKind.LEFT_OUT, f"some labels and annotations are too long and are not imported: {keys}")
+    draft.document["metadata"] = dict(list(fitting.items())[:_MAX_METADATA_ENTRIES], imported_from=draft.location)
     if namespace := text_at(metadata, "namespace"):
         draft.document["metadata"]["imported_name"] = f"{namespace}/{name}"
     if text_at(metadata, "name"):
         draft.counterpart = Counterpart(OldScheduler.KUBERNETES, name, namespace, schedule=draft.schedule)
-    note_left_out(draft, spec, _IMPORTED_SPEC_FIELDS, "spec.")
-    note_left_out(draft, job, _IMPORTED_JOB_FIELDS, "jobTemplate.spec.")
+    note_left_out(draft, spec, _SPEC_FIELDS, "spec.")
+    note_left_out(draft, job, _JOB_FIELDS, "jobTemplate.spec.")
 
 
 def _convert_schedule(draft: JobDraft, spec: Object) -> None:
@@ -175,9 +152,8 @@ def _convert_schedule(draft: JobDraft, spec: Object) -> None:
         raise ValueError("spec.schedule: is missing")
     if not zone:
         zone = "UTC"
-        draft.add_change(
-            ChangeKind.ZONE, "it has no timeZone: the controller used its own, usually UTC, so it becomes UTC"
-        )
+        note = "it has no timeZone: the controller used its own, usually UTC, so it becomes UTC"
+        draft.add_change(ChangeKind.ZONE, note)
     if load_zone(zone) is None:
         raise ValueError(f"spec.timeZone: there is no time zone {zone[:64]!r}: {suggest_zone_name(zone[:64])}")
     is_macro = schedule.startswith("@")
@@ -206,9 +182,7 @@ def make_fire_function(schedule: str, zone: str) -> SourceFires | None:
     """Return a function that computes a CronJob's fires. Return None for `@every`, which counts from the last fire."""
     if schedule.startswith("@every"):
         return None
-    fields = NAMED_SCHEDULES.get(
-        schedule, f"0 {schedule}"
-    )  # the controller also uses the zone for macros such as @daily
+    fields = NAMED_SCHEDULES.get(schedule, f"0 {schedule}")  # the controller uses the zone for macros like @daily, too
     return lambda after, count: dkron_fires(fields, zone, DkronDialect.V4, job="", after=after, count=count)
 
 
@@ -217,7 +191,7 @@ def _convert_policies(draft: JobDraft, spec: Object, job: Object) -> None:
     if policy not in _CONCURRENCY_POLICIES:
         raise ValueError(f"spec.concurrencyPolicy: {policy!r} must be one of {', '.join(_CONCURRENCY_POLICIES)}")
     deadline = integer_at(spec, "startingDeadlineSeconds")
-    window = UNLIMITED_CATCHUP_WINDOW if deadline is None else f"{min(deadline, 3650 * 86400)}s"
+    window = imported_job.UNLIMITED_CATCHUP_WINDOW if deadline is None else f"{min(deadline, 3650 * 86400)}s"
     concurrency = _CONCURRENCY_POLICIES[policy]
     if policy == "Forbid" and deadline is not None and _has_gap_over(draft, deadline * SECOND):
         # dkronpy's queued runs have no deadline, so skipping the fire is closer to what Kubernetes does.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Final, cast
 
 from dkronpy.core.values.fields import check_env_name
@@ -19,10 +19,8 @@ from dkronpy.util.kubernetes.objects import Object, object_at
 
 _DEFAULT_VALUES: Final = {"completions": 1, "parallelism": 1}
 """A field with its default value has no effect, so it isn't reported as left out."""
-_YAML_BOOLEANS: Final = {
-    **dict.fromkeys(("y", "yes", "true", "on"), True),
-    **dict.fromkeys(("n", "no", "false", "off"), False),
-}
+_YAML_TRUE: Final = ("y", "yes", "true", "on")
+_YAML_FALSE: Final = ("n", "no", "false", "off")
 """Booleans of YAML 1.1, which Kubernetes reads."""
 
 
@@ -44,9 +42,9 @@ def text_at(source: Object, key: str) -> str:
 
 def boolean_at(source: Object, key: str) -> bool:
     text = text_at(source, key)
-    if text.lower() not in ("", *_YAML_BOOLEANS):
+    if text.lower() not in ("", *_YAML_TRUE, *_YAML_FALSE):
         raise ValueError(f"{key}: {text[:80]!r} must be true or false")
-    return _YAML_BOOLEANS.get(text.lower(), False)
+    return text.lower() in _YAML_TRUE
 
 
 def integer_at(source: Object, key: str) -> int | None:
@@ -56,7 +54,7 @@ def integer_at(source: Object, key: str) -> int | None:
     return int(text.partition(".")[0]) if text else None
 
 
-def note_left_out(draft: JobDraft, section: Object, imported: frozenset[str], path: str) -> None:
+def note_left_out(draft: JobDraft, section: Object, imported: Container[str], path: str) -> None:
     """Report the fields of an object that are not imported."""
     for key, value in section.items():
         if key not in imported and value not in (None, [], {}) and _DEFAULT_VALUES.get(key) != value:
@@ -80,30 +78,25 @@ def add_executor(draft: JobDraft, job_template: Object, namespace: str, runtime:
     containers = objects_at(pod, "containers")
     if not containers:
         raise ValueError("template.spec.containers: is missing: write at least one container")
+    if not runtime and (len(containers) > 1 or not containers[0].get("command")):
+        runtime = KUBERNETES_RUNTIME
+        why = "it has several containers" if len(containers) > 1 else "its command is inside its image"
+        draft.add_change(ChangeKind.MEANING, f"{why}, so it still runs in the cluster: its nodes must be agents there")
     if runtime == KUBERNETES_RUNTIME:
         executor = KUBERNETES_RUNTIME
         config = _build_kubernetes_config(job_template, namespace)
-    elif not runtime and (len(containers) > 1 or not containers[0].get("command")):
-        executor = KUBERNETES_RUNTIME
-        config = _build_kubernetes_config(job_template, namespace)
-        reason = "it has several containers" if len(containers) > 1 else "its command is inside its image"
-        draft.add_change(
-            ChangeKind.MEANING, f"{reason}, so it still runs in the cluster: its nodes must be agents there"
-        )
     else:
         executor = "shell"
         config = _build_shell_config(draft, pod, runtime)
     if (limit := integer_at(job, "activeDeadlineSeconds")) is not None:
         config["timeout"] = f"{limit}s"
-        draft.add_change(
-            ChangeKind.MEANING, "activeDeadlineSeconds limited all attempts together; here it limits each one"
-        )
+        note = "activeDeadlineSeconds limited all attempts together; here it limits each one"
+        draft.add_change(ChangeKind.MEANING, note)
     grace = integer_at(pod, "terminationGracePeriodSeconds")
     config["kill_grace"] = f"{30 if grace is None else grace}s"
     if text_at(pod, "restartPolicy") == "OnFailure":
-        draft.add_change(
-            ChangeKind.MEANING, "restartPolicy: OnFailure restarted the container in its pod; here it is a retry"
-        )
+        note = "restartPolicy: OnFailure restarted the container in its pod; here it is a retry"
+        draft.add_change(ChangeKind.MEANING, note)
     draft.document |= {"executor": executor, "executor_config": config}
 
 
@@ -126,10 +119,8 @@ def _extract_metadata(source: Object) -> Json:
 def _build_shell_config(draft: JobDraft, pod: Object, runtime: str) -> Json:
     containers = objects_at(pod, "containers")
     if len(containers) != 1:
-        fix = "use --runtime kubernetes to keep them all"
-        raise ValueError(
-            f"template.spec.containers: it has {len(containers)} containers, but a job runs one command: {fix}"
-        )
+        problem = f"it has {len(containers)} containers, but a job runs one command"
+        raise ValueError(f"template.spec.containers: {problem}: use --runtime kubernetes to keep them all")
     container = containers[0]
     env = _convert_env(draft, container)
     command = _read_arguments(container, "command", env)
@@ -145,10 +136,8 @@ def _build_shell_config(draft: JobDraft, pod: Object, runtime: str) -> Json:
         config = build_argv_config([*command, *arguments], env)
         if folder:
             config["cwd"] = folder
-        draft.add_change(
-            ChangeKind.MEANING,
-            f"it ran in the image {image}; here the command must be installed on the nodes, unless you set --runtime",
-        )
+        note = f"it ran in the image {image}; here the command must be installed on the nodes, unless you set --runtime"
+        draft.add_change(ChangeKind.MEANING, note)
     note_left_out(draft, pod, _IMPORTED_POD_FIELDS, "template.spec.")
     note_left_out(draft, container, _IMPORTED_CONTAINER_FIELDS, "template.spec.containers[0].")
     return config
@@ -164,9 +153,8 @@ def _convert_env(draft: JobDraft, container: Object) -> dict[str, str]:
             raise ValueError(f"template.spec.containers[0].env[{index}].name: {error}") from error
         if "valueFrom" in entry:
             source = next(iter(object_at(entry, "valueFrom")), "nothing")
-            draft.add_change(
-                ChangeKind.LEFT_OUT, f"env {name} came from {source}, which the import can't read: set it yourself"
-            )
+            note = f"env {name} came from {source}, which the import can't read: set it yourself"
+            draft.add_change(ChangeKind.LEFT_OUT, note)
         else:
             env[name] = _expand_variables(text_at(entry, "value"), env)
     return env
