@@ -315,7 +315,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
 
 
 async def require_execution(context: ApiContext, job: str, id: str) -> Execution:
-    """Return a job's execution by its id or its external id. Raises responses.HttpError 404."""
+    """Return a job's execution by its id or its external id. Raises HttpError 404."""
     matches = await context.executions.find(id, job)
     if not matches:
         raise responses.no_execution(id, job)

@@ -33,13 +33,14 @@ async def listed(api: TestClient) -> list[dict[str, Any]]:
 
 
 @pytest.fixture
-def team(monkeypatch: pytest.MonkeyPatch) -> Any:
+def team(node: ApiNode, monkeypatch: pytest.MonkeyPatch) -> Any:
     """Return a function that gives all callers a role for the jobs and secrets of team A."""
 
     def sign_in(level: RoleLevel = RoleLevel.EDITOR) -> None:
         access = Access((Role("a", level, jobs=("team-a-*",)),))
         monkeypatch.setattr(Authenticator, "authenticate", lambda *_: ApiCaller("ann", access))
         monkeypatch.setattr(Settings, "requires_authentication", True)
+        node.settings = node.settings.model_copy()  # Settings are immutable, so the server only reads new ones.
 
     return sign_in
 
