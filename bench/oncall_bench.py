@@ -47,13 +47,13 @@ NIGHTS: Final = (Blackout(schedule="0 22 * * *", duration=parse_duration("9h"), 
 LOST_AFTER: Final = 2 * MINUTE
 """The default of the setting `lost-after`."""
 LONGEST_JUMP: Final = 15 * SECOND
-"""The scheduler state doesn't say when messages and alarms are due, so they can be this much later than on a real leader."""
+"""The scheduler state doesn't say when messages and alarms are due, so they can be up to this much late."""
 
 # ---- The cluster.
 
 
 class Office(Watched):
-    """A cluster in which a fortnight happens. For the watchdog's `AlarmKeeper`, it is both the store and the mirror."""
+    """A cluster in which a fortnight happens. For the `AlarmReconciler`, it is both the store and the mirror."""
 
     def __init__(self, seed: int, setup: str, *, streaks: bool) -> None:
         super().__init__(seed, nodes=company.NODES, start=START // SECOND)
@@ -150,7 +150,7 @@ class Office(Watched):
     def table(self, _alarms: object) -> dict[str, Versioned[Alarm]]:
         return {name: Versioned(alarm, 0) for name, alarm in self.store.alarms.items()}
 
-    async def begin(self, name: str, alarm: Alarm) -> None:
+    async def raise_alarm(self, name: str, alarm: Alarm) -> None:
         self._set_alarm(name, alarm)
 
     async def end(self, name: str, _text: str) -> None:

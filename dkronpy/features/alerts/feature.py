@@ -47,20 +47,12 @@ class AlertsFeature(Feature):
         self.alarms = AlarmWriter(catalog.store, mirror, host.now)
         self.report_receivers: Callable[[Settings, Job], Iterable[str]] = lambda _settings, _job: ()
         """Returns the receivers of a job's per-execution reports, which use no channel. `ReportsFeature` sets this."""
-        gatherer = FactGatherer(
-            mirror,
-            host.history,
-            members=host.nodes,
-            edits=catalog.jobs.list_edits,
-            acknowledge_path=self.silences.acknowledge_path,
-            checks=host.checks,
-        )
-        self.messenger = Messenger(
-            host.settings, gatherer, mirror.table(CHANNELS), self.channels.decrypt_channel, host.local_now
-        )
-        poller = HealthPoller(
-            name, host.nodes, host.all_faults, partial(fault_rpc.fetch_faults, host.dialer, name, host.rpc_keys)
-        )
+        edits = catalog.jobs.list_edits
+        gatherer = FactGatherer(mirror, host.history, host.nodes, edits, self.silences.acknowledge_path, host.checks)
+        decrypt = self.channels.decrypt_channel
+        self.messenger = Messenger(host.settings, gatherer, mirror.table(CHANNELS), decrypt, host.local_now)
+        fetch_faults = partial(fault_rpc.fetch_faults, host.dialer, name, host.rpc_keys)
+        poller = HealthPoller(name, host.nodes, host.all_faults, fetch_faults)
         self._watchdog = Watchdog(host, poller, self.alarms, self.messenger.try_send)
         host.metrics.registry.register(AlertGauges(host.is_leader, mirror, host.nodes, host.local_now))
 

@@ -32,30 +32,24 @@ def _audit_fields(id: str, silence: Silence) -> tuple[ObjectKind, str, FieldValu
     return ObjectKind.SILENCE, silence.job, {"id": id}
 
 
-CHANNELS: Final = NamedKind(
-    "channels",
-    ChannelRecord,
-    replace(CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.REFUSED),
+_CHANNEL_LIFE_CYCLE = replace(CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.REFUSED)
+_NOTIFICATION_LIFE_CYCLE = replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT, channel=OnDelete.KEPT)
+_ALARM_LIFE_CYCLE = replace(LOCAL_LIFE_CYCLE, job=OnDelete.DELETED_LATER, channel=OnDelete.DELETED_LATER)
+_SILENCE_LIFE_CYCLE = replace(
+    SHARED_LIFE_CYCLE,
+    job=DeletedWithLast(required_jobs, _audit_fields),
+    channel=DeletedWithLast(required_channels, _audit_fields),
 )
-NOTIFICATIONS: Final = NamedKind(
-    "notifications", Notification, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT, channel=OnDelete.KEPT)
-)
+
+CHANNELS: Final = NamedKind("channels", ChannelRecord, _CHANNEL_LIFE_CYCLE)
+NOTIFICATIONS: Final = NamedKind("notifications", Notification, _NOTIFICATION_LIFE_CYCLE)
 """Each record is a message to one channel, with its delivery status. The ids sort by creation time."""
-SILENCES: Final = NamedKind(
-    "silences",
-    Silence,
-    replace(
-        SHARED_LIFE_CYCLE,
-        job=DeletedWithLast(required_jobs, _audit_fields),
-        channel=DeletedWithLast(required_channels, _audit_fields),
-    ),
-)
+SILENCES: Final = NamedKind("silences", Silence, _SILENCE_LIFE_CYCLE)
 """The leader deletes the silences that have ended."""
-ALARMS: Final = QuotedKind(
-    "alarms", Alarm, replace(LOCAL_LIFE_CYCLE, job=OnDelete.DELETED_LATER, channel=OnDelete.DELETED_LATER)
-)
+ALARMS: Final = QuotedKind("alarms", Alarm, _ALARM_LIFE_CYCLE)
 ABSENCES: Final = QuotedKind("absences", LegacyAbsences, LOCAL_LIFE_CYCLE)
 """These records are unused, but the stores and backups of release 0.3.0 contain them."""
 GROWTH: Final = SingletonKind("growth", SingleNodeJobs, LOCAL_LIFE_CYCLE)
+"""This record lets `watchdog/growth.py` warn about jobs that run several times once the cluster has grown."""
 
 ALERT_RECORD_KINDS: Final = (CHANNELS, NOTIFICATIONS, SILENCES, ALARMS, ABSENCES, GROWTH)

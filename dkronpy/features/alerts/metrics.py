@@ -15,7 +15,7 @@ from dkronpy.cluster.metrics.gauges import labelled_gauge
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.outage import Flapping, Outage, Urgency
+from dkronpy.core.model.outage import Urgency
 from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.kinds import SILENCES
@@ -49,9 +49,8 @@ class AlertGauges(Collector):
         now = self._now()
         alarms = {name: max(now - alarm.since, 0) / SECOND for name, alarm in open_alarms(self._mirror).items()}
         yield labelled_gauge("dkron_alarm_seconds", "How long the cluster has had this fault.", "alarm", alarms)
-        yield GaugeMetricFamily(
-            "dkron_jobs_in_outage", "Jobs that have failed and not worked since.", value=len(self._mirror.outages)
-        )
+        outages = len(self._mirror.outages)
+        yield GaugeMetricFamily("dkron_jobs_in_outage", "Jobs that have failed and not worked since.", value=outages)
         yield from job_health_gauges(self._mirror, self._nodes(), now)
 
 
@@ -70,10 +69,15 @@ def job_health_gauges(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> I
     for job, state, silence in _select_jobs(mirror, active):
         name = job.name
         level = job.notify.level.value
-        urgent = is_urgent(job, partial(get_job_definition, mirror), mirror.dependents)
-        outage, flapping = _notifiable_outage(job, state, now, urgent=urgent)
-        if outage is not None:
-            broken.add_metric((name, level, outage.problem.value), max(now - outage.since, 0) / SECOND)
+        outage = state.outage
+        flapping = state.flapping
+        if outage is not None and outage.is_broken() and meets_threshold(job, outage, now):
+            # The leader only counts an outage as flapping when its notification is due. Without this call, each short
+            # outage of a flapping job would be exported as a new failure until then.
+            flapping = update_flapping(flapping, outage, now)
+            urgent = is_urgent(job, partial(get_job_definition, mirror), mirror.dependents)
+            if urgent or not is_flap(flapping, outage, now):
+                broken.add_metric((name, level, outage.problem.value), max(now - outage.since, 0) / SECOND)
         if flapping is not None and flapping.is_active:
             flapping_gauge.add_metric((name, level), max(now - flapping.since, 0) / SECOND)
         if silence:
@@ -105,24 +109,7 @@ def _select_jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:
     return (unsilenced + silenced)[:MAX_EXPORTED_JOBS]
 
 
-def _notifiable_outage(
-    job: Job, state: JobState, now: TimeNs, *, urgent: bool
-) -> tuple[Outage | None, Flapping | None]:
-    """Return the job's outage if it deserves a notification of its own, and the job's flapping record."""
-    outage = state.outage
-    flapping = state.flapping
-    if outage is None or not outage.is_broken() or not meets_threshold(job, outage, now):
-        return None, flapping
-    # The leader only counts an outage as flapping when its notification is due. Without this call, each short outage of
-    # a flapping job would be exported as a new failure until then.
-    flapping = update_flapping(flapping, outage, now)
-    return None if not urgent and is_flap(flapping, outage, now) else outage, flapping
-
-
 def _silenced_nodes(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> GaugeMetricFamily:
-    gauge = GaugeMetricFamily("dkron_node_silenced", "1 if the node is silenced.", labels=("node",))
     silences = [stored.value for stored in mirror.table(SILENCES).values() if not stored.value.jobs]
-    for node in nodes:
-        if find_active_silence(silences, "", (node.name,), "", now) is not None:
-            gauge.add_metric((node.name,), 1)
-    return gauge
+    silenced = {node.name: 1 for node in nodes if find_active_silence(silences, "", (node.name,), "", now) is not None}
+    return labelled_gauge("dkron_node_silenced", "1 if the node is silenced.", "node", silenced)

@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
+from dataclasses import InitVar, dataclass
 from typing import Any, Final, TypeAlias
 
 from msgspec.structs import replace
@@ -26,22 +27,17 @@ POLL_INTERVAL_SECONDS: Final = 1.0
 SendFunction: TypeAlias = Callable[[str, Notification], Coroutine[Any, Any, DeliveryResult]]
 
 
+@dataclass(eq=False, repr=False)
 class SendQueue:
     """Calls `send` for each due notification that `may_send` allows, and passes the result to `report`."""
 
-    def __init__(
-        self,
-        notifications: Mapping[str, Notification],
-        send: SendFunction,
-        report: Callable[[DeliveryResult], None],
-        *,
-        may_send: Callable[[Notification], bool],
-        now: Callable[[], TimeNs],
-    ) -> None:
-        self._send = send
-        self._report = report
-        self._may_send = may_send
-        self._now = now
+    notifications: InitVar[Mapping[str, Notification]]
+    send: SendFunction
+    report: Callable[[DeliveryResult], None]
+    may_send: Callable[[Notification], bool]
+    now: Callable[[], TimeNs]
+
+    def __post_init__(self, notifications: Mapping[str, Notification]) -> None:
         self._waiting: dict[str, Notification] = {}
         self._busy_queues: set[tuple[str, str, str]] = set()
         self._wake = asyncio.Event()
@@ -61,25 +57,24 @@ class SendQueue:
         async with asyncio.TaskGroup() as group:
             while True:
                 self._wake.clear()
-                allowed = {id: waiting for id, waiting in self._waiting.items() if self._may_send(waiting)}
-                for id, notification in due_in_send_order(allowed, self._now()):
+                allowed = {id: waiting for id, waiting in self._waiting.items() if self.may_send(waiting)}
+                for id, notification in due_in_send_order(allowed, self.now()):
                     if _queue_key(notification) not in self._busy_queues:
                         self._busy_queues.add(_queue_key(notification))
                         del self._waiting[id]  # a failed attempt returns through `update`
-                        start_critical_task(
-                            group, self._deliver(id, notification), f"notification {id}", may_end=lambda: True
-                        )
+                        delivery = self._deliver(id, notification)
+                        start_critical_task(group, delivery, f"notification {id}", may_end=lambda: True)
                 with suppress(TimeoutError):
                     async with asyncio.timeout(POLL_INTERVAL_SECONDS):
                         await self._wake.wait()
 
     async def _deliver(self, id: str, notification: Notification) -> None:
-        delivery = await self._send(id, notification)
+        delivery = await self.send(id, notification)
         if delivery.error:
             log.warning("can't notify %s: %s", notification.channel, delivery.error, extra={"notification": id})
         self._busy_queues.discard(_queue_key(notification))
         self._wake.set()
-        self._report(replace(delivery, at=self._now()))
+        self.report(replace(delivery, at=self.now()))
 
 
 def _queue_key(notification: Notification) -> tuple[str, str, str]:

@@ -41,30 +41,25 @@ class AlertTask(TermTask):
             after=resources.settings().notify_after,
         )
         term.scheduler.observer = AlertObserver(self._alerts)
-        self._send_queue = SendQueue(
-            outbox.notifications, send, self._record_delivery, may_send=self._may_send, now=resources.now
-        )
+        self._send_queue = SendQueue(outbox.notifications, send, self._record_delivery, self._may_send, resources.now)
 
     async def run(self) -> None:
         await self._send_queue.run()
 
     def on_store_change(self, changes: Sequence[RecordChange]) -> None:
-        alerts = self._alerts
         now = self._term.scheduler.now
         for change in changes:
             if change.kind not in _WATCHED_KINDS:
                 continue
-            name = change.name
-            new = change.new
             if change.kind == "roles":
-                alerts.set_role(name, new)
+                self._alerts.set_role(change.name, change.new)
                 continue
             if change.kind == CHANNELS.name:
-                alerts.set_channel(name, None if new is None else new.channel)
+                self._alerts.set_channel(change.name, None if change.new is None else change.new.channel)
             elif change.kind == ALARMS.name:
-                alerts.pending.set_alarm(unquote(name), new, now)
+                self._alerts.pending.set_alarm(unquote(change.name), change.new, now)
             else:
-                alerts.pending.set_silence(name, new, now)
+                self._alerts.pending.set_silence(change.name, change.new, now)
             self._term.wake()
 
     def on_commit(self, step: Step) -> None:

@@ -1,5 +1,4 @@
-"""Kills or freezes its parent agent for a failover drill, and undoes that. Arguments: `FAULT PID SECONDS LOCK
-COMMAND…`.
+"""Kills or freezes its parent agent in a failover drill, and undoes that. Arguments: `FAULT PID SECONDS LOCK COMMAND…`.
 
 The script acts when it reads a byte from standard input, and does nothing if the input is closed instead. A frozen
 agent continues after SECONDS. A killed agent is replaced by COMMAND, unless another agent takes the data directory's

@@ -87,11 +87,9 @@ def build_probe_job(injection: FaultInjection, *, disabled: bool) -> Job:
 
 def injection_of(job: Job) -> FaultInjection | None:
     """Return the fault that is stored in a probe job, or None for any other job."""
+    if job.name != DRILL_JOB_NAME:
+        return None
     try:
-        return (
-            msgspec.json.decode(job.metadata.get("drill", ""), type=FaultInjection)
-            if job.name == DRILL_JOB_NAME
-            else None
-        )
+        return msgspec.json.decode(job.metadata.get("drill", ""), type=FaultInjection)
     except msgspec.DecodeError:
         return None

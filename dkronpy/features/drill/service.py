@@ -26,16 +26,8 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.drill import fault_injector
-from dkronpy.features.drill.model import (
-    LEDGER_FILE,
-    PROBE_CONFIG,
-    SETTLE_TIMEOUT_NS,
-    DrillFault,
-    DrillServerStatus,
-    FaultInjection,
-    injection_of,
-)
+from dkronpy.features.drill import fault_injector, model
+from dkronpy.features.drill.model import PROBE_CONFIG, DrillFault, DrillServerStatus, FaultInjection, injection_of
 from dkronpy.features.feature import FeatureHost
 from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.system.capabilities import enable_inheritance
@@ -84,7 +76,7 @@ DRILL_RPC_PATH: Final = "/lanes/drill"
 _ENDPOINT: Final = RpcEndpoint(DRILL_RPC_PATH, request_type=FaultInjection | None, response_type=DrillServerStatus)
 RPC_TIMEOUT_SECONDS: Final = 5.0
 CLEANUP_INTERVAL_SECONDS: Final = 5.0
-CLEANUP_DELAY_NS: Final = SETTLE_TIMEOUT_NS + 15 * SECOND
+CLEANUP_DELAY_NS: Final = model.SETTLE_TIMEOUT_NS + 15 * SECOND
 """The probe and its ledgers are kept for this long after a drill, for judging the result."""
 
 
@@ -102,9 +94,9 @@ class DrillService:
         if server.name == self._name:
             return self._handle(injection)
         address = server.tags["rpc_addr"]
+        keys = self._host.rpc_keys
         async with rpc_timeout(RPC_TIMEOUT_SECONDS, unsupported_message="its release has no drills"):
-            host = self._host
-            return await _ENDPOINT.call(host.dialer, self._name, host.rpc_keys, server.name, address, injection)
+            return await _ENDPOINT.call(self._host.dialer, self._name, keys, server.name, address, injection)
 
     def handler(self) -> Handler:
         return _ENDPOINT.request_handler(self._name, self._host.rpc_keys, self._handle)
@@ -126,7 +118,7 @@ class DrillService:
 
     def _read_ledger(self) -> tuple[TimeNs, ...]:
         try:
-            lines = (self._directory / LEDGER_FILE).read_text().split("\n")[:-1]  # the last one may be incomplete
+            lines = (self._directory / model.LEDGER_FILE).read_text().split("\n")[:-1]  # the last one may be incomplete
             return tuple(map(parse_rfc3339, lines))
         except FileNotFoundError:
             return ()

@@ -95,9 +95,8 @@ def _check_fire(job: Job, fire: TimeNs, records: Sequence[Execution], logged: Co
             partly = f"it ran on {', '.join(sorted(nodes))}, but not on every node: {record.error}"
             yield FireFinding(FireAnomaly.MISSED, job.name, fire, partly if nodes else explain_reason(record))
         elif record.state is State.LOST and not logged[record.node]:
-            yield FireFinding(
-                FireAnomaly.MISSED, job.name, fire, f"it was lost on {record.node} before it was seen to start"
-            )
+            detail = f"it was lost on {record.node} before it was seen to start"
+            yield FireFinding(FireAnomaly.MISSED, job.name, fire, detail)
         elif not record.state.is_final and record.reason not in _QUEUED_REASONS and not logged[record.node]:
             detail = explain_reason(record) or f"{record.node} has not started it"
             yield FireFinding(FireAnomaly.MISSED, job.name, fire, detail, may_still_start=True)

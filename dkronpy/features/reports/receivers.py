@@ -1,5 +1,4 @@
-"""Sends the report that Dkron sends for each execution: by mail, to a web hook, and to the monitoring service
-Cronitor."""
+"""Sends Dkron's report about each execution: by mail, to a web hook, and to the monitoring service Cronitor."""
 
 from __future__ import annotations
 
@@ -17,14 +16,8 @@ from dkronpy.cluster.config.go_template import parse_go_template
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.runs.execution import Execution
+from dkronpy.features.alerts.messages import mail
 from dkronpy.features.alerts.messages.http import DeliveryError, PermanentDeliveryError, send_request
-from dkronpy.features.alerts.messages.mail import (
-    Mailer,
-    build_empty_mail,
-    choose_mail_server,
-    choose_sender,
-    parse_addresses,
-)
 from dkronpy.features.alerts.messages.markup import escape_for_slack, without_mentions
 from dkronpy.features.reports.report import DkronReport
 from dkronpy.util.plain_text import sanitize_text
@@ -40,8 +33,8 @@ ATTEMPT_TIMEOUT_SECONDS: Final = 30.0
 RETRY_DELAYS_SECONDS: Final = (1.0, 5.0, 30.0)
 ERROR_LOG_INTERVAL_SECONDS: Final = 60.0
 
-ContentT = TypeVar("ContentT")
-ResultT = TypeVar("ResultT")
+Report = TypeVar("Report")
+Result = TypeVar("Result")
 
 
 class ReportSender:
@@ -56,14 +49,9 @@ class ReportSender:
         self._last_logged_at = float("-inf")
 
     async def deliver(
-        self,
-        execution: Execution,
-        load: Callable[[], Awaitable[ContentT]],
-        send: Callable[[ContentT], Awaitable[ResultT]],
-        timeout: float | None = ATTEMPT_TIMEOUT_SECONDS,
-    ) -> ResultT | None:
-        """Load a report and send it, with a few retries if `send` raises DeliveryError or takes too long. Return the
-        result of `send`, or None if the report was given up."""
+        self, execution: Execution, load: Callable[[], Awaitable[Report]], send: Callable[[Report], Awaitable[Result]]
+    ) -> Result | None:
+        """Load and send a report, with retries after a DeliveryError. Return the result, or None after giving up."""
         if self._waiting >= MAX_WAITING_REPORTS:
             self._give_up(execution, f"{MAX_WAITING_REPORTS} others are waiting")
             return None
@@ -74,16 +62,12 @@ class ReportSender:
                 async with self._slots:
                     try:
                         # Loading only now keeps the output of waiting reports out of memory.
-                        content = await load()
-                        async with asyncio.timeout(timeout):
-                            result = await send(content)
+                        result = await send(await load())
                     except PermanentDeliveryError as error:
                         reason = str(error)
                         break
                     except DeliveryError as error:
                         reason = str(error)
-                    except TimeoutError:
-                        reason = f"it took more than {timeout:.0f} seconds"
                     except Exception as error:  # the leader must go on
                         log.exception("a report to %s failed", self._receiver)
                         reason = f"unexpected {type(error).__name__}"
@@ -103,13 +87,8 @@ class ReportSender:
             self._unlogged += 1
             return
         others = f" (and {self._unlogged} others before)" if self._unlogged else ""
-        log.error(
-            "gave up a report to %s%s: %s",
-            self._receiver,
-            others,
-            reason,
-            extra={"job": execution.job, "execution": execution.id},
-        )
+        fields = {"job": execution.job, "execution": execution.id}
+        log.error("gave up a report to %s%s: %s", self._receiver, others, reason, extra=fields)
         self._last_logged_at = now
         self._unlogged = 0
 
@@ -119,8 +98,7 @@ class ReportSender:
 
 def mail_id(report: DkronReport) -> str:
     """Return an id that is the same whenever this report is sent."""
-    execution = report.execution
-    return f"{execution.job}/{execution.id}/{execution.state}"
+    return f"{report.execution.job}/{report.execution.id}/{report.execution.state}"
 
 
 def compose(report: DkronReport, settings: Settings, sender: str, receivers: Sequence[str]) -> EmailMessage:
@@ -128,10 +106,10 @@ def compose(report: DkronReport, settings: Settings, sender: str, receivers: Seq
     execution = report.execution
     result = "Success" if execution.success else "Failed"
     subject = f"{settings.mail_subject_prefix}{result} {execution.job} execution report"
-    mail = build_empty_mail(mail_id(report), subject, sender, receivers, execution.finished or 0)
+    message = mail.build_empty_mail(mail_id(report), subject, sender, receivers, execution.finished or 0)
     text = parse_go_template(settings.mail_payload or "{{.Output}}").render(report.value, sanitize_text)
-    mail.set_content(text, cte="quoted-printable")
-    return mail
+    message.set_content(text, cte="quoted-printable")
+    return message
 
 
 # ---- Writes the payload of a web hook. Values are escaped as the payload needs it, so that they stay text.
@@ -146,10 +124,8 @@ def render(template: str, headers: Mapping[str, str], url: str, report: DkronRep
     """Return the body and headers. A missing Content-Type is added for JSON and for Slack's forms (`payload={…}`)."""
     content_type = next((value for name, value in headers.items() if name.lower() == "content-type"), "").lower()
     is_form = _FORM_TYPE in content_type or (not content_type and template.startswith("payload="))
-    has_json = (
-        "json" in content_type
-        or re.search(f"={_JSON_START_PATTERN}" if is_form else rf"\A{_JSON_START_PATTERN}", template) is not None
-    )
+    json_start = f"={_JSON_START_PATTERN}" if is_form else rf"\A{_JSON_START_PATTERN}"
+    has_json = "json" in content_type or re.search(json_start, template) is not None
     if not content_type and (is_form or has_json):
         headers = {**headers, "Content-Type": _FORM_TYPE if is_form else _JSON_TYPE}
 
@@ -193,30 +169,36 @@ def end_report_receivers(settings: Settings, job: Job) -> Iterator[str]:
         yield CRONITOR_RECEIVER
 
 
-async def send_report(receiver: str, report: DkronReport, job: Job, settings: Settings, mailer: Mailer) -> None:
+async def send_report(receiver: str, report: DkronReport, job: Job, settings: Settings, mailer: mail.Mailer) -> None:
     """Send a report to one receiver, unless the settings no longer name the receiver. Raises DeliveryError."""
     ended = report.execution.state.is_final
     if receiver not in (end_report_receivers(settings, job) if ended else start_report_receivers(settings)):
         return
-    if receiver == MAIL_RECEIVER:
-        receivers = parse_addresses(job.owner_email)
-        mail = compose(report, settings, choose_sender(None, settings), receivers)
-        await mailer.send(mail_id(report), mail, choose_mail_server(None, settings), receivers, settings)
-    elif receiver == CRONITOR_RECEIVER:
-        url = _cronitor_url(settings.cronitor_endpoint, report)
-        await send_request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint])
-    elif ended:
-        hook = settings.webhook_endpoint, settings.webhook_payload, settings.webhook_headers
-        await _call_webhook("webhook-endpoint", *hook, report)
+    if receiver == MAIL_RECEIVER:  # SMTP has its own timeouts
+        receivers = mail.parse_addresses(job.owner_email)
+        message = compose(report, settings, mail.choose_sender(None, settings), receivers)
+        await mailer.send(mail_id(report), message, mail.choose_mail_server(None, settings), receivers, settings)
+        return
+    try:
+        async with asyncio.timeout(ATTEMPT_TIMEOUT_SECONDS):
+            if receiver == CRONITOR_RECEIVER:
+                url = _cronitor_url(settings.cronitor_endpoint, report)
+                await send_request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint])
+            else:
+                await _call_webhook(report, settings)
+    except TimeoutError:
+        raise DeliveryError(f"it took more than {ATTEMPT_TIMEOUT_SECONDS:.0f} seconds") from None
+
+
+async def _call_webhook(report: DkronReport, settings: Settings) -> None:
+    if report.execution.state.is_final:
+        setting = "webhook-endpoint"
+        url = settings.webhook_endpoint
+        body, headers = render(settings.webhook_payload, dict(settings.webhook_headers), url, report)
     else:
-        hook = settings.pre_webhook_endpoint, settings.pre_webhook_payload, settings.pre_webhook_headers
-        await _call_webhook("pre-webhook-endpoint", *hook, report)
-
-
-async def _call_webhook(
-    setting: str, url: str, payload: str, given: Sequence[tuple[str, str]], report: DkronReport
-) -> None:
-    body, headers = render(payload, dict(given), url, report)
+        setting = "pre-webhook-endpoint"
+        url = settings.pre_webhook_endpoint
+        body, headers = render(settings.pre_webhook_payload, dict(settings.pre_webhook_headers), url, report)
     await send_request("POST", url, body, setting, headers=headers, secrets=[url, *headers.values()])
 
 

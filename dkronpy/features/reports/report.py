@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -22,27 +22,17 @@ class DkronReport:
     """The server that sends the report."""
 
     def value(self, field: str) -> str | TemplateTime:
-        """Return the value of a template's field."""
-        execution = self.execution
-        match field:
-            case "Report":
-                return self._text()
-            case "JobName":
-                return execution.job
-            case "ReportingNode":
-                return self.node
-            case "StartTime":
-                return TemplateTime(execution.started)
-            case "FinishedAt":
-                return TemplateTime(execution.finished)
-            case "Success":
-                return _format_success(execution)
-            case "NodeName":
-                return execution.node
-            case "Output":
-                return self._output()
-            case _:
-                raise KeyError(field)
+        getters: dict[str, Callable[[], str | TemplateTime]] = {
+            "Report": self._text,
+            "JobName": lambda: self.execution.job,
+            "ReportingNode": lambda: self.node,
+            "StartTime": lambda: TemplateTime(self.execution.started),
+            "FinishedAt": lambda: TemplateTime(self.execution.finished),
+            "Success": lambda: _format_success(self.execution),
+            "NodeName": lambda: self.execution.node,
+            "Output": self._output,
+        }
+        return getters[field]()
 
     def _output(self) -> str:
         """Return the output. As in Dkron, its first line says why the execution failed."""

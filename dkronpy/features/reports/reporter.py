@@ -25,14 +25,7 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.features.alerts.messages.mail import Mailer
 from dkronpy.features.reports.processors.running import ProcessorRunner
-from dkronpy.features.reports.receivers import (
-    ATTEMPT_TIMEOUT_SECONDS,
-    MAIL_RECEIVER,
-    ReportSender,
-    end_report_receivers,
-    send_report,
-    start_report_receivers,
-)
+from dkronpy.features.reports.receivers import ReportSender, end_report_receivers, send_report, start_report_receivers
 from dkronpy.features.reports.report import DkronReport
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import History, HistoryError, StoredOutput
@@ -77,9 +70,8 @@ class ReportTask(TermTask):
     @classmethod
     def for_term(cls, term: TermContext) -> ReportTask:
         parts = term.resources
-        return cls(
-            term.scheduler, parts.history, parts.catalog.feed, parts.settings, term.wake, parts.metrics.count_report
-        )
+        count = parts.metrics.count_report
+        return cls(term.scheduler, parts.history, parts.catalog.feed, parts.settings, term.wake, count)
 
     # ---- from the leader
 
@@ -87,7 +79,6 @@ class ReportTask(TermTask):
         await self._processors.buffer_output(chunks)
 
     def on_execution_start(self, message: ExecutionStarted) -> None:
-        """Report that a node has started an execution."""
         settings = self._settings()
         if not any(start_report_receivers(settings)) or message.key[0] == DRILL_JOB_NAME:
             return
@@ -183,11 +174,7 @@ class ReportTask(TermTask):
         async def send(receiver: str, report: DkronReport) -> None:
             await send_report(receiver, report, job, self._settings(), self._mailer)
 
-        async def deliver(receiver: str) -> None:
-            timeout = None if receiver == MAIL_RECEIVER else ATTEMPT_TIMEOUT_SECONDS  # SMTP has its own timeouts
-            await self._sender(receiver).deliver(execution, load, partial(send, receiver), timeout)
-
-        await asyncio.gather(*map(deliver, receivers))
+        await asyncio.gather(*(self._sender(name).deliver(execution, load, partial(send, name)) for name in receivers))
 
     def _sender(self, receiver: str) -> ReportSender:
         if receiver not in self._senders:

@@ -1,7 +1,6 @@
 """Lets a second cluster, the standby, copy the jobs of the active cluster and take over when that fails.
 
-`replicator.py` on the leader polls the other cluster each second for its changes, which `api.py` serves there. `copier.py`
-writes the copied records, and `rules.py` decides from the response, or from its absence, when to take over. Until then,
-`holder.py` keeps the leader from starting scheduled runs, and `hooks.py` refuses the requests that belong to the active
-cluster. `hold.py` writes the copied states of jobs, and forwards the results of runs that end after the clusters have
-swapped roles."""
+`replicator.py` on the leader polls the other cluster's `api.py` each second for changes. `copier.py` writes the copied
+records, and `rules.py` decides from the response, or from its absence, when to take over. Until then, `holder.py` keeps
+the leader from starting scheduled runs, and `hooks.py` refuses the requests that belong to the active cluster.
+`hold.py` writes the copied states of jobs, and forwards the results of runs that end after a swap of roles."""

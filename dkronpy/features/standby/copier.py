@@ -20,15 +20,9 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.alerts.store.channels import ChannelWriter
+from dkronpy.features.standby import model
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
-from dkronpy.features.standby.model import (
-    STANDBY_AUTHOR,
-    Pairing,
-    PairingStatus,
-    SyncRequest,
-    SyncResponse,
-    with_counters,
-)
+from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, SyncRequest, SyncResponse, with_counters
 from dkronpy.features.standby.rules import CopyResult
 from dkronpy.features.standby.store import relative_key, replicated_kinds, replicated_records
 from dkronpy.storage.catalog.keys import encode
@@ -67,10 +61,10 @@ _WRITE_CONFLICT: Final = "again"
 class RecordCopier(Writer):
     """Applies sync responses, and remembers between them which records remain to be copied."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], sealing: SecretCipher) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], cipher: SecretCipher) -> None:
         super().__init__(store, mirror, now)
         self._jobs = JobRecordWriter(store, mirror, now)
-        self._cipher = sealing
+        self._cipher = cipher
         self.states: dict[str, JobState] = {}
         """The copied job states that remain to be written. They are left to the leader, the only writer of states."""
         self._is_peer_old = False
@@ -86,7 +80,7 @@ class RecordCopier(Writer):
         self._to_copy: dict[str, str | None] = {}
         """The JSON of the records that may differ here, by key. None means that the other cluster lacks the record."""
 
-    def next_request(self, status: PairingStatus) -> SyncRequest:
+    def next_request(self, status: model.PairingStatus) -> SyncRequest:
         return SyncRequest(status, self.revision, RECORDS_PER_PAGE, self._needs_keys)
 
     async def copy(self, response: SyncResponse, pairing: Versioned[Pairing]) -> CopyResult | None:
@@ -115,9 +109,8 @@ class RecordCopier(Writer):
         self._is_peer_old = response.is_from_old_release
         if response.whole:
             self._peer_keys.clear()
-            self._to_copy = {
-                relative_key(self._keys, kind, id): None for kind, id, _ in replicated_records(self._mirror)
-            }
+            local_keys = (relative_key(self._keys, kind, id) for kind, id, _ in replicated_records(self._mirror))
+            self._to_copy = dict.fromkeys(local_keys)
         self._peer_keys.update(response.records)
         self._to_copy.update(response.records)
         self.revision = response.revision
@@ -165,13 +158,15 @@ class RecordCopier(Writer):
         elif new is not None and self._is_undecryptable(kind, name, new):
             return _NO_KEY_MESSAGE
         else:
-            operations = _replace_operations(kind, id, old, None if new is None else self._as_copy(kind, new))
+            copy = None if new is None else self._as_copy(kind, new)
+            if copy == old:
+                return ""
+            operations = [Delete(kind.key(id)) if copy is None else Put(kind.key(id), encode(copy))]
         return await self._apply([fence, guard_unchanged(kind.key(id), stored)], operations) if operations else ""
 
     def _as_copy(self, kind: AnyKind, record: Any) -> Any:
         """Return a record of the other cluster as this one stores it."""
-        keys = self._keys
-        if kind is keys.of(DELETIONS) or (kind is keys.link and record.by != ANONYMOUS):
+        if kind is self._keys.of(DELETIONS) or (kind is self._keys.link and record.by != ANONYMOUS):
             return replace(record, copied=True)
         return replace(record, by=STANDBY_AUTHOR) if kind.life_cycle.standby is OnStandby.TWO_WAY else record
 
@@ -234,13 +229,10 @@ class RecordCopier(Writer):
 
     async def _delete_jobs(self, *, keep: Collection[str]) -> None:
         """Delete the jobs that the other cluster lacks, dependents first, except `keep` and their ancestors."""
-        jobs = self._mirror.jobs
         prefix = f"{self._keys.job.name}/"
-        gone = {
-            key.removeprefix(prefix) for key, text in self._to_copy.items() if text is None and key.startswith(prefix)
-        }
-        gone.difference_update(keep)
-        while leaves := [name for name in gone if name in jobs and name not in self._mirror.dependents]:
+        deleted = (key for key, text in self._to_copy.items() if text is None)
+        gone = {key.removeprefix(prefix) for key in deleted if key.startswith(prefix)}.difference(keep)
+        while leaves := [name for name in gone if name in self._mirror.jobs and name not in self._mirror.dependents]:
             for name in leaves:
                 await self._jobs.delete(name, by=STANDBY_AUTHOR, take=True)
 
@@ -254,9 +246,3 @@ def _batches(keys: Iterable[str]) -> Iterator[list[str]]:
 
 def _has_changed(old: Job, new: Job) -> bool:
     return replace(new, since=old.since) != old
-
-
-def _replace_operations(kind: AnyKind, id: Any, old: object, new: object) -> Sequence[Operation]:
-    if new == old:
-        return []
-    return [Delete(kind.key(id)) if new is None else Put(kind.key(id), encode(new))]

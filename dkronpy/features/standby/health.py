@@ -51,14 +51,10 @@ def standby_faults(pairing: Pairing) -> dict[str, Fault]:
         )
     elif pairing.trouble:
         title = "This standby is not following the other cluster." if pairing.standby else "The standby is not ready."
-        faults["standby/link"] = Fault(
-            title, join_sentences([pairing.trouble]), LINK_ALARM_DELAY_SECONDS, updates_alarm=True
-        )
+        details = join_sentences([pairing.trouble])
+        faults["standby/link"] = Fault(title, details, LINK_ALARM_DELAY_SECONDS, updates_alarm=True)
     if pairing.missing:
-        faults["standby/missing"] = Fault(
-            "This standby lacks something that jobs need.",
-            join_sentences(pairing.missing),
-            ALARM_DELAY_SECONDS,
-            updates_alarm=True,
-        )
+        title = "This standby lacks something that jobs need."
+        details = join_sentences(pairing.missing)
+        faults["standby/missing"] = Fault(title, details, ALARM_DELAY_SECONDS, updates_alarm=True)
     return faults

@@ -19,7 +19,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.observer import AlertObserver
-from dkronpy.features.alerts.routing.outages import record_duration, record_problem, record_success
+from dkronpy.features.alerts.routing.outages import RunProblem, record_duration, record_problem, record_success
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.standby.model import with_replicated_fields
 
@@ -68,7 +68,7 @@ class StandbyHold(SchedulingHold):
 
 def _finish_standby_step(scheduler: SchedulerState, step: Step, copies: dict[str, JobState]) -> None:
     """End a step of a standby: turn its changes of states into leftovers, and write the copies that have arrived."""
-    step.finished_ephemeral_jobs.clear()  # run-once jobs are deleted by the active cluster, when it learns of their success
+    step.finished_ephemeral_jobs.clear()  # the active cluster deletes run-once jobs when it learns of their success
     for name, before in step.former_states.items():
         after = scheduler.states.get(name)
         if after is not None and after.purge <= before.purge:
@@ -125,7 +125,7 @@ def _merge_leftovers(scheduler: SchedulerState, step: Step, name: str, leftovers
         state = _with_status(state, new)
         works = new.status is JobStatus.SUCCESS
     if isinstance(scheduler.observer, AlertObserver):
-        state = _with_outage(scheduler.observer.alerts, name, state, new, old, works=works)
+        state = _merge_outage(scheduler.observer.alerts, name, state, new, old, works=works)
         if new.last_good is not None and new.success_count > old.success_count:
             state = record_duration(scheduler.observer.alerts, state, name, new.last_good)
     if new.spent and job.ephemeral and not state.spent:
@@ -138,8 +138,8 @@ def _merge_leftovers(scheduler: SchedulerState, step: Step, name: str, leftovers
             trigger_dependent(scheduler, step, name, parent, now)
 
 
-def _with_outage(
-    alerts: AlertState, name: str, state: JobState, new: JobState, old: JobState, *, works: bool
+def _merge_outage(
+    alerts: AlertState, job: str, state: JobState, new: JobState, old: JobState, *, works: bool
 ) -> JobState:
     """Record the failure or recovery by which the leftovers have changed from `old` to `new`. `works` says that they
     contain the job's newest run, and that it succeeded. The failure of an older run is reported, but doesn't leave a
@@ -149,17 +149,9 @@ def _with_outage(
             works = False
         elif outage.problem is OutageKind.FAILED and outage.last < state.status_group:
             works = works or state.outage is None or state.outage.ended > 0
-        state = record_problem(
-            alerts,
-            state,
-            name,
-            outage.problem,
-            outage.last,
-            since=outage.since if outage.group == outage.last else outage.noticed,
-            node=outage.node,
-            detail=outage.detail,
-            where=outage.where,
-            cause=outage.cause,
-            by_hand=outage.by_hand,
+        since = outage.since if outage.group == outage.last else outage.noticed
+        problem = RunProblem(
+            outage.problem, outage.last, since, outage.detail, outage.node, outage.where, outage.cause, outage.by_hand
         )
-    return record_success(alerts, state, name) if works else state
+        state = record_problem(alerts, state, job, problem)
+    return record_success(alerts, state, job) if works else state

@@ -34,14 +34,11 @@ class StandbyHooks(ApiHooks):
         """Refuse the request with status 409 if this is the standby, and the change belongs to the active cluster."""
         if not self.is_standby() or (resource := request.match_info.route.resource) is None:
             return
-        path = resource.canonical
-        if first_segment(path) in _REPLICATED_RESOURCES and not _LOCAL_REQUEST_PATTERN.search(
-            f"{request.method} {path}"
-        ):
+        is_local = _LOCAL_REQUEST_PATTERN.search(f"{request.method} {resource.canonical}")
+        if first_segment(resource.canonical) in _REPLICATED_RESOURCES and not is_local:
             other = next(iter(self._settings().standby_of), "the other one")
-            raise HttpError(
-                409, f"this cluster stands by: send that to {other}, or take over with dkron standby promote"
-            )
+            fix = f"send that to {other}, or take over with dkron standby promote"
+            raise HttpError(409, f"this cluster stands by: {fix}")
 
     def is_standby(self) -> bool:
         return is_dormant(self._mirror)

@@ -61,14 +61,13 @@ class StandbyReplicator:
     async def determine_role(self) -> None:
         """Determine this cluster's role before a new or stalled leader decides anything. A new cluster becomes the
         standby. An active cluster asks its peer, which may have taken over. A store error ends the leadership."""
-        mirror = self._mirror
         if not self._settings.standby_of:
             return
         # A new cluster has never scheduled, and its only jobs are loaded from a directory (`source`).
-        new = mirror.cursor is None and all(job.value.source for job in mirror.jobs.values())
+        new = self._mirror.cursor is None and all(job.value.source for job in self._mirror.jobs.values())
         try:
             await self._pairings.create(standby=new)
-            if (pairing := pairing_of(mirror)) is not None and not pairing.value.is_dormant:
+            if (pairing := pairing_of(self._mirror)) is not None and not pairing.value.is_dormant:
                 await self._sync(pairing)
         except StoreError as error:
             raise LeadershipLostError(f"can't record whether this cluster stands by: {error}") from error
@@ -102,14 +101,12 @@ class StandbyReplicator:
             self._role_since = pairing.since
             self._copier.revision = 0
         status = rules.status_to_send(pairing, now())
-        response = await self._partner.exchange(
-            self._copier.next_request(status) if pairing.standby else SyncRequest(status)
-        )
+        request = self._copier.next_request(status) if pairing.standby else SyncRequest(status)
+        response = await self._partner.exchange(request)
         if isinstance(response, SyncResponse):
             response = rules.find_mismatch(pairing, response.stance) or response
-        self._downtime.record_attempt(
-            time.monotonic_ns(), is_peer_down=isinstance(response, rules.SyncFailure) and response.is_peer_down
-        )
+        is_peer_down = isinstance(response, rules.SyncFailure) and response.is_peer_down
+        self._downtime.record_attempt(time.monotonic_ns(), is_peer_down=is_peer_down)
         if isinstance(response, rules.SyncFailure):
             self._copier.revision = 0
             new = rules.apply_failure(pairing, response, self._downtime.duration, self._settings.standby_after, now())

@@ -70,14 +70,12 @@ def status_to_send(pairing: Pairing, now: TimeNs) -> PairingStatus:
 def find_mismatch(pairing: Pairing, peer: PairingStatus) -> SyncFailure | None:
     """Return why the responding cluster is not this cluster's peer, or None if it is."""
     if peer.id == pairing.id:
-        return SyncFailure(
-            f"standby-of names this cluster, or one that was restored from the same backup. {_FOLLOW_HINT}"
-        )
+        text = "standby-of names this cluster, or one that was restored from the same backup"
+        return SyncFailure(f"{text}. {_FOLLOW_HINT}")
     if pairing.standby and pairing.other not in ("", peer.id):
         text = "the cluster at standby-of is not the one whose jobs this one has, so nothing is copied"
-        return SyncFailure(
-            f"{text}. dkron standby promote --force runs the jobs here; {_FOLLOW_HINT}", not peer.schedules
-        )
+        fix = f"dkron standby promote --force runs the jobs here; {_FOLLOW_HINT}"
+        return SyncFailure(f"{text}. {fix}", is_peer_down=not peer.schedules)
     if not pairing.standby and peer.schedules and not must_step_down(pairing, peer):
         return SyncFailure(f"both clusters schedule, and neither is a copy of the other. {_FOLLOW_HINT}")
     return None
@@ -112,31 +110,23 @@ def apply_failure(
 ) -> Pairing:
     """Return the pairing record after a failed sync. A standby takes over by itself once the peer's `downtime` reaches
     `after`, unless `after` is 0."""
-    if downtime >= PROMOTION_GRACE_NS or not failure.is_peer_down:
+    has_waited = downtime >= PROMOTION_GRACE_NS
+    if has_waited or not failure.is_peer_down:
         pairing = replace(pairing, backfilling=())
     if not pairing.standby and failure is NOT_CONFIGURED:  # the active cluster needs no standby-of
         return replace(pairing, trouble="", unplanned=False)
     promotion = pairing.asked
-    is_promoted = promotion is not None and (
-        downtime >= PROMOTION_GRACE_NS if failure.is_peer_down else promotion.force
-    )
+    is_promoted = promotion is not None and (has_waited if failure.is_peer_down else promotion.force)
     if is_promoted or (pairing.standby and pairing.other and 0 < after <= downtime):
         return replace(_take_over(pairing, now), unplanned=True, trouble=failure.text)
     return replace(pairing, trouble=failure.text, asked=promotion if failure.is_peer_down else None)
 
 
 def _take_over(pairing: Pairing, now: TimeNs) -> Pairing:
-    return Pairing(
-        pairing.id,
-        pairing.other,
-        since=now,
-        by=STANDBY_AUTHOR if pairing.asked is None else pairing.asked.by,
-        pending=True,
-        turn=max(now, pairing.turn + 1),
-        copied=pairing.copied,
-        decided=pairing.decided,
-        notified=pairing.notified,
-        backfilling=pairing.backfilling,
+    by = STANDBY_AUTHOR if pairing.asked is None else pairing.asked.by
+    new = Pairing(pairing.id, pairing.other, since=now, by=by, pending=True, turn=max(now, pairing.turn + 1))
+    return replace(
+        new, copied=pairing.copied, decided=pairing.decided, notified=pairing.notified, backfilling=pairing.backfilling
     )
 
 

@@ -7,26 +7,15 @@ import secrets
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.job_state import JobState, StandbyResults
 from dkronpy.core.planner.backfills import backfill_progress, is_backfill_in_flight
 from dkronpy.core.values.units import DAY, TimeNs
+from dkronpy.features.standby import model
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
-from dkronpy.features.standby.model import (
-    STANDBY_AUTHOR,
-    BackfillCancellation,
-    DeletionMarker,
-    Pairing,
-    PairingStatus,
-    Promotion,
-    SyncRequest,
-    SyncResponse,
-    must_step_down,
-    step_down,
-    with_replicated_fields,
-)
+from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, PairingStatus, SyncRequest, SyncResponse
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import AnyKind, OnStandby
@@ -54,29 +43,25 @@ class PairingWriter(Writer):
 
     async def follow(self, *, by: str) -> None:
         """Become the standby of whichever cluster responds, and let its jobs replace the local jobs."""
-        await self._update(
-            PAIRING, None, lambda _: self._new_pairing(True, by), lambda _, new: self._audit_role_change(new)
-        )
+        await self._update(PAIRING, None, lambda _: self._new_pairing(True, by), lambda _, new: self._audit_role(new))
 
-    async def request_promotion(self, promotion: Promotion) -> None:
+    async def request_promotion(self, promotion: model.Promotion) -> None:
         """Request a takeover, if this cluster stands by."""
-        await self._update(
-            PAIRING, None, lambda old: msgspec.structs.replace(old, asked=promotion) if old and old.standby else old
-        )
+        await self._update(PAIRING, None, lambda old: replace(old, asked=promotion) if old and old.standby else old)
 
     async def step_down_if_needed(self, peer: PairingStatus) -> None:
         """Stand by if the other cluster has taken over."""
         await self.create(standby=False)
-        while (pairing := pairing_of(self._mirror)) is not None and must_step_down(pairing.value, peer):
+        while (pairing := pairing_of(self._mirror)) is not None and model.must_step_down(pairing.value, peer):
             jobs = (job.value for job in self._mirror.jobs.values())
-            await self.replace(pairing, step_down(pairing.value, peer, jobs, self._now()))
+            await self.replace(pairing, model.step_down(pairing.value, peer, jobs, self._now()))
 
     async def replace(self, old: Versioned[Pairing], new: Pairing) -> bool:
         """Write the record, unless it has changed since it was read. Return whether it is `new` now."""
         if new == old.value:
             return True
         key = self._keys.of(PAIRING)()
-        audit = [self._audit_role_change(new)] if new.standby != old.value.standby else []
+        audit = [self._audit_role(new)] if new.standby != old.value.standby else []
         return await self._commit([guard_unchanged(key, old)], [Put(key, encode(new)), *audit]) is not None
 
     async def wait_until(self, condition: Callable[[Pairing], bool]) -> None:
@@ -87,14 +72,10 @@ class PairingWriter(Writer):
     def _new_pairing(self, standby: bool, by: str) -> Pairing:
         return Pairing(secrets.token_hex(8), standby=standby, since=self._now(), by=by, pending=standby)
 
-    def _audit_role_change(self, new: Pairing) -> Put:
-        if new.standby:
-            return self._audit(
-                new.by, AuditAction.PAUSED, ObjectKind.SCHEDULING, detail="stands by for the other cluster"
-            )
-        return self._audit(
-            new.by, AuditAction.RESUMED, ObjectKind.SCHEDULING, detail="took over from the other cluster"
-        )
+    def _audit_role(self, new: Pairing) -> Put:
+        action = AuditAction.PAUSED if new.standby else AuditAction.RESUMED
+        detail = "stands by for the other cluster" if new.standby else "took over from the other cluster"
+        return self._audit(new.by, action, ObjectKind.SCHEDULING, detail=detail)
 
 
 # ---- What a standby copies.
@@ -113,11 +94,9 @@ class DeletionMarkerHooks(WriteHooks):
             return ()
         id = key.removeprefix(mirror.keys.root)
         deletion = mirror.keys.of(DELETIONS)
-        markers = mirror.table(DELETIONS).items()
-        old = [
-            other for other, marker in markers if marker.value.at < now - DELETION_MARKER_RETENTION_NS and other != id
-        ]
-        marker = Put(deletion(id), encode(DeletionMarker(max(now, record.since))))
+        cutoff = now - DELETION_MARKER_RETENTION_NS
+        old = [other for other, marker in mirror.table(DELETIONS).items() if marker.value.at < cutoff and other != id]
+        marker = Put(deletion(id), encode(model.DeletionMarker(max(now, record.since))))
         return [marker, *(Delete(deletion(other)) for other in old[:_MAX_PRUNED_MARKERS])]
 
 
@@ -183,11 +162,10 @@ def build_sync_response(mirror: Mirror, pairing: Pairing, request: SyncRequest, 
 
 
 def _encode_for_peer(keys: Keys, kind: AnyKind, value: Any) -> str:
-    """Return the JSON of a record as the other cluster gets it."""
     if kind is keys.job:
         value = value.storable
     elif kind is keys.state:
-        value = with_replicated_fields(JobState(), value)
+        value = model.with_replicated_fields(JobState(), value)
     elif kind is keys.zone:
         value = value.pinned
     return encode(value).decode()
@@ -201,8 +179,8 @@ def _backfilling_jobs(mirror: Mirror) -> tuple[str, ...]:
     return tuple(sorted({execution.job for execution in mirror.in_flight() if is_backfill_in_flight(execution)}))
 
 
-def _cancellations(mirror: Mirror) -> Iterator[BackfillCancellation]:
+def _cancellations(mirror: Mirror) -> Iterator[model.BackfillCancellation]:
     for job, stored in mirror.backfills.items():
         backfill = stored.value
         if backfill.cancelled and not backfill_progress(backfill, state_of(mirror, job)).ended:
-            yield BackfillCancellation(job, backfill.since, backfill.cancelled_by)
+            yield model.BackfillCancellation(job, backfill.since, backfill.cancelled_by)

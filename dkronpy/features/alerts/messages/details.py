@@ -11,7 +11,7 @@ from typing import Final
 from urllib.parse import quote
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import DurationTrend, Flapping, OutageKind
+from dkronpy.core.model.outage import DurationTrend, OutageKind
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, State
 from dkronpy.core.model.runs.explanation import advice_for_reason, explain_failure
 from dkronpy.core.planner.missing_nodes import join_names_with_verb
@@ -26,8 +26,6 @@ LabelAndValue = tuple[str, str]
 
 
 def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Iterator[MessageSection]:
-    """Yield the sections of a message that describe one job."""
-    format_time = job_time_formatter(job.job, facts.now)
     subject = job.subject
     # A receiver that was notified of the failure only needs to learn that it is over.
     is_known_recovery = subject.ended > 0 and (facts.was_outage_notified(job) or subject.flapping is not None)
@@ -35,11 +33,11 @@ def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Ite
     yield MessageSection(
         title,
         text=to_sentence(explain_occasion(facts, job)),
-        facts=tuple(_job_rows(facts, job, execution, format_time)),
+        facts=tuple(_job_rows(facts, job, execution)),
         caption="Changed since it last worked:",
-        items=() if subject.outage.ended else tuple(_describe_changes(job, execution, format_time)),
+        items=() if subject.outage.ended else tuple(_describe_changes(facts, job, execution)),
         output=job.output if execution is not None else "",
-        advice=" ".join(filter(None, _advise(facts, job, execution, format_time))),
+        advice=" ".join(filter(None, _advise(facts, job, execution))),
         links=tuple(_build_links(facts, job, execution)),
     )
     # Without the dashboard's address there are no links, so the message shows commands instead.
@@ -61,24 +59,24 @@ _MAX_SHOWN_EDITS: Final = 5
 _MAX_NOTE_LINES: Final = 3
 
 
-def _job_rows(
-    facts: MessageFacts, job: SubjectFacts, execution: Execution | None, format_time: TimeFormatter
-) -> Iterator[LabelAndValue]:
+def _job_rows(facts: MessageFacts, job: SubjectFacts, execution: Execution | None) -> Iterator[LabelAndValue]:
+    format_time = job_time_formatter(job.job, facts.now)
     subject = job.subject
     if job.job is not None:
-        rows = {
-            "Job": job.job.displayname,
-            "Owner": format_owner(job.job),
-            "Notes": "" if subject.ended else summarize_notes(job.job),
-        }
+        notes = "" if subject.ended else summarize_notes(job.job)
+        rows = {"Job": job.job.displayname, "Owner": format_owner(job.job), "Notes": notes}
         yield from (row for row in rows.items() if row[1])
     if subject.trend is not None:
         yield "Took", f"{format_span(subject.trend.first)} on {format_time(subject.trend.since)}"
         slowdown = format_span(_daily_slowdown(facts, subject.trend))
         yield "Takes now", f"{format_span(subject.trend.last)}, about {slowdown} more each day"
         return
-    if subject.flapping is not None:
-        yield from _flapping_rows(facts, job, subject.flapping, format_time)
+    if (flapping := subject.flapping) is not None:
+        longest_streak = max(flapping.longest, flapping.streak)
+        runs = f"{flapping.failures} of {pluralize(flapping.runs, 'run')} since {format_time(flapping.since)}"
+        yield "Went wrong", runs + (f", up to {longest_streak} in a row" if longest_streak > 1 else "")
+        if not flapping.ended:
+            yield "Last time", describe_problem(job, facts.now).format_for("It")
     if execution is not None:
         yield from _execution_rows(job, execution, format_time)
         if subject.outage.cause:
@@ -95,27 +93,15 @@ def summarize_notes(job: Job) -> str:
     """Return the first lines of the job's notes as one line, without Markdown's headings and fences."""
     lines = [line.strip() for line in sanitize_text(job.notes).split("\n")]
     lines = [line for line in lines if line.strip("#=-*_") and not line.startswith(("```", "~~~"))]
-    first_lines = [
-        f"{line.strip('# :')}:" if line.lstrip("#").startswith(" ") else line for line in lines[:_MAX_NOTE_LINES]
-    ]
-    text = " ".join([*first_lines, "…"] if len(lines) > _MAX_NOTE_LINES else first_lines)
+    # A heading such as `## Steps` becomes `Steps:`.
+    shown = [f"{line.strip('# :')}:" if line.lstrip("#").startswith(" ") else line for line in lines[:_MAX_NOTE_LINES]]
+    text = " ".join([*shown, "…"] if len(lines) > _MAX_NOTE_LINES else shown)
     return textwrap.shorten(text, MAX_LINE_CHARS, placeholder=" …", break_on_hyphens=False)
-
-
-def _flapping_rows(
-    facts: MessageFacts, job: SubjectFacts, flapping: Flapping, format_time: TimeFormatter
-) -> Iterator[LabelAndValue]:
-    longest_streak = max(flapping.longest, flapping.streak)
-    runs = f"{flapping.failures} of {pluralize(flapping.runs, 'run')} since {format_time(flapping.since)}"
-    yield "Went wrong", runs + (f", up to {longest_streak} in a row" if longest_streak > 1 else "")
-    if not flapping.ended:
-        yield "Last time", describe_problem(job, facts.now).format_for("It")
 
 
 def _outage_rows(facts: MessageFacts, job: SubjectFacts, format_time: TimeFormatter) -> Iterator[LabelAndValue]:
     """Yield the rows that say from when until when the job did not work."""
-    subject = job.subject
-    outage = job.subject.outage
+    outage = job.outage
     failed = outage.problem is OutageKind.FAILED
     since = format_time(outage.since) + ("" if outage.blocked_by else f" ({pluralize(outage.count, 'run')})")
     if not outage.ended:
@@ -125,11 +111,9 @@ def _outage_rows(facts: MessageFacts, job: SubjectFacts, format_time: TimeFormat
             same = ", with the same definition" if job.changes == () else ""
             yield "Last worked", format_time(job.last_success.finished) + same
         return
-    works = not job.is_broken_again and write_headline(facts, job).condition not in (
-        JobCondition.CLOSED,
-        JobCondition.UNBLOCKED,
-    )
-    if subject.flapping is None:
+    condition = write_headline(facts, job).condition
+    works = not job.is_broken_again and condition not in (JobCondition.CLOSED, JobCondition.UNBLOCKED)
+    if job.subject.flapping is None:
         yield "Failed from" if failed else "From", since
         duration = format_span(outage.ended - outage.since)
         yield "Working since" if works else "Until", f"{format_time(outage.ended)}, {duration} later"
@@ -157,8 +141,9 @@ def _execution_rows(job: SubjectFacts, execution: Execution, format_time: TimeFo
         yield "Attempts", f"{execution.attempt}{'; the next one was cancelled' if job.retry_cancelled else ''}"
 
 
-def _describe_changes(job: SubjectFacts, execution: Execution | None, format_time: TimeFormatter) -> Iterator[str]:
+def _describe_changes(facts: MessageFacts, job: SubjectFacts, execution: Execution | None) -> Iterator[str]:
     """Yield a sentence for each difference from the job's last success: its definition, node and duration."""
+    format_time = job_time_formatter(job.job, facts.now)
     for change in (job.changes or ())[-_MAX_SHOWN_EDITS:]:
         fields = ", ".join(change.fields[:_MAX_LISTED_FIELDS])
         if len(change.fields) > _MAX_LISTED_FIELDS:
@@ -185,11 +170,8 @@ NOT_REPEATED_ADVICE: Final = (
 _MAX_FORECAST_DAYS: Final = 365
 
 
-def _advise(
-    facts: MessageFacts, job: SubjectFacts, execution: Execution | None, format_time: TimeFormatter
-) -> Iterator[str]:
+def _advise(facts: MessageFacts, job: SubjectFacts, execution: Execution | None) -> Iterator[str]:
     """Yield sentences that tell the reader what to do next. Some may be empty."""
-    subject = job.subject
     condition = write_headline(facts, job).condition
     if condition is JobCondition.CLOSED:
         yield "It had not recovered."
@@ -199,21 +181,21 @@ def _advise(
         yield recovery_advice(facts, [job])
     elif job.job is None:
         yield "The job has been deleted since."
-    elif subject.trend is not None:
-        yield from _extrapolate_trend(facts, job, job.job, subject.trend)
+    elif job.subject.trend is not None:
+        yield from _extrapolate_trend(facts, job, job.job, job.subject.trend)
     else:
         yield describe_blocked_jobs(job) and f"{describe_blocked_jobs(job)}."
         yield from _suggest_fix(facts, job, execution)
         if job.job.disabled:
             yield "The job is disabled now."
-        elif job.next_fire is not None and subject.outage.problem not in (OutageKind.LATE, OutageKind.LONG):
-            yield f"Its next run is due on {format_time(job.next_fire)}."
+        elif job.next_fire is not None and job.outage.problem not in (OutageKind.LATE, OutageKind.LONG):
+            yield f"Its next run is due on {job_time_formatter(job.job, facts.now)(job.next_fire)}."
 
 
 def recovery_advice(facts: MessageFacts, jobs: Iterable[SubjectFacts]) -> str:
     """Return what is left to do about jobs that work again."""
     sentences = [NOTHING_TO_DO_ADVICE] if facts.is_all_clear else []
-    if any(job.subject.outage.problem in (OutageKind.FAILED, OutageKind.MISSED) for job in jobs):
+    if any(job.outage.problem in (OutageKind.FAILED, OutageKind.MISSED) for job in jobs):
         sentences.append(NOT_REPEATED_ADVICE)
     return " ".join(sentences)
 
@@ -224,7 +206,7 @@ def describe_blocked_jobs(job: SubjectFacts) -> str:
 
 
 def _suggest_fix(facts: MessageFacts, job: SubjectFacts, execution: Execution | None) -> Iterator[str]:
-    outage = job.subject.outage
+    outage = job.outage
     condition = describe_problem(job, facts.now).condition
     if outage.node:
         yield node_advice(outage.node, job.presence)
@@ -305,18 +287,16 @@ def _read_timeout(job: Job) -> DurationNs:
 
 # ---- Links and commands.
 
-_SUGGESTED_SILENCE_DURATION: Final = "2h"
-
 
 def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | None) -> Iterator[MessageLink]:
     """Yield links to the failed execution, and to the actions that the reader can take."""
     if not facts.public_url or job.job is None:
         return
     page = job_url(facts, job)
-    ran = (
-        execution is not None and execution.state.may_have_run and not execution.is_waiting and not job.is_broken_again
-    )
-    yield MessageLink("Details", f"{page}/executions/{quote(execution.id)}" if execution is not None and ran else page)
+    if execution is not None and execution.state.may_have_run and not execution.is_waiting and not job.is_broken_again:
+        yield MessageLink("Details", f"{page}/executions/{quote(execution.id)}")
+    else:
+        yield MessageLink("Details", page)
     if blocker := _blocking_job(job):
         yield MessageLink(f"Open {blocker}", _dashboard_url(facts, blocker))
     if job.acknowledge_url:
@@ -329,22 +309,20 @@ def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
 
 def mute_commands(name: str) -> tuple[LabelAndValue, ...]:
     """Return the commands that acknowledge a job's failure and that silence the job."""
-    silence = f"dkron job silence {name} --for {_SUGGESTED_SILENCE_DURATION}"
-    return ("To take it", f"dkron job ack {name}"), ("To silence it", silence)
+    return ("To take it", f"dkron job ack {name}"), ("To silence it", f"dkron job silence {name} --for 2h")
 
 
 def _blocking_job(job: SubjectFacts) -> str:
     """Return the name of the broken job for which `job` still waits, or ""."""
-    return "" if job.subject.outage.ended else job.subject.outage.blocked_by
+    return "" if job.outage.ended else job.outage.blocked_by
 
 
 def _can_rerun_help(job: SubjectFacts, execution: Execution | None) -> bool:
     """Return false if the job is started outside the cluster, is only slow, or waits for another run or job."""
     if job.job is None or job.job.is_external or job.subject.trend is not None or _blocking_job(job):
         return False
-    return execution is None or (
-        execution.state.is_final and execution.reason not in (Reason.OVERLAP, Reason.QUEUE_FULL)
-    )
+    is_behind_other_run = execution is not None and execution.reason in (Reason.OVERLAP, Reason.QUEUE_FULL)
+    return execution is None or (execution.state.is_final and not is_behind_other_run)
 
 
 def job_url(facts: MessageFacts, job: SubjectFacts | None) -> str:

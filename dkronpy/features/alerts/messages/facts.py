@@ -11,7 +11,7 @@ import msgspec
 
 from dkronpy.core.model.faults import HealthCheck, HealthChecks
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.model.outage import NotificationReason, OutageKind
+from dkronpy.core.model.outage import NotificationReason, Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
@@ -27,8 +27,6 @@ class LastSuccess(msgspec.Struct, frozen=True):
 
 
 class JobChange(msgspec.Struct, frozen=True):
-    """An edit of the job and the fields that it changed."""
-
     edit: Edit
     fields: tuple[str, ...]
 
@@ -73,8 +71,12 @@ class SubjectFacts(msgspec.Struct, frozen=True):
     check: HealthCheck | None = None
     """The health check behind an alarm. It provides the text for the alarm's end."""
 
+    @property
+    def outage(self) -> Outage:
+        return self.subject.outage
+
     def with_check(self, checks: HealthChecks) -> SubjectFacts:
-        if self.subject.outage.concerns_job:
+        if self.outage.concerns_job:
             return self
         return msgspec.structs.replace(self, check=checks.get(self.subject.name.partition("/")[0]))
 
@@ -87,8 +89,7 @@ class SubjectFacts(msgspec.Struct, frozen=True):
     @property
     def is_broken(self) -> bool:
         """Whether the subject is a job that does not work or that keeps failing and recovering."""
-        subject = self.subject
-        return subject.outage.concerns_job and subject.outage.problem is not OutageKind.UNUSUAL and not subject.ended
+        return self.outage.concerns_job and self.outage.problem is not OutageKind.UNUSUAL and not self.subject.ended
 
     @property
     def is_urgent(self) -> bool:
@@ -112,7 +113,6 @@ class MessageFacts(msgspec.Struct, frozen=True):
 
     @property
     def only_subject(self) -> SubjectFacts | None:
-        """The message's only subject, or None if it has several."""
         return self.subjects[0] if len(self.subjects) == 1 and not self.notification.more else None
 
     @property
@@ -122,12 +122,8 @@ class MessageFacts(msgspec.Struct, frozen=True):
 
     def _is_plain_recovery(self, job: SubjectFacts) -> bool:
         subject = job.subject
-        if (
-            not subject.ended
-            or job.is_broken_again
-            or subject.instead_of
-            or subject.occasion is NotificationReason.CLOSED
-        ):
+        has_recovered = subject.ended and subject.occasion is not NotificationReason.CLOSED
+        if not has_recovered or job.is_broken_again or subject.instead_of:
             return False
         if not subject.outage.concerns_job:
             return job.presence is not NodePresence.AWAY
@@ -135,17 +131,13 @@ class MessageFacts(msgspec.Struct, frozen=True):
 
     def occasion(self, job: SubjectFacts) -> NotificationReason:
         """Return why the message mentions a subject. Releases up to 0.2.0 only mark a whole notification."""
-        occasion = job.subject.occasion
-        return (
-            NotificationReason.REMINDER
-            if self.notification.reminder and occasion is NotificationReason.NEWS
-            else occasion
-        )
+        if self.notification.reminder and job.subject.occasion is NotificationReason.NEWS:
+            return NotificationReason.REMINDER
+        return job.subject.occasion
 
     def was_outage_notified(self, job: SubjectFacts) -> bool:
         """Return whether the outage has ended, and an earlier message has notified the receiver of it."""
-        outage = job.subject.outage
-        return outage.ended > 0 and (outage.recovery_due > 0 or not self.occasion(job).is_first)
+        return job.outage.ended > 0 and (job.outage.recovery_due > 0 or not self.occasion(job).is_first)
 
 
 def common_topic(notification: Notification) -> str:

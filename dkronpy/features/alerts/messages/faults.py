@@ -31,7 +31,7 @@ def format_alarm_end(template: str, alarm: str) -> str:
 def fault_title(fault: SubjectFacts) -> str:
     """Return the current state of the alarm in a few words."""
     name = fault.subject.name
-    outage = fault.subject.outage
+    outage = fault.outage
     if _is_node_back(fault):
         return f"{outage.node} was gone, but is back"
     if not _is_repaired(fault):
@@ -39,22 +39,20 @@ def fault_title(fault: SubjectFacts) -> str:
     if fault.presence is NodePresence.AWAY:
         return f"{outage.node} was back, but is away again"
     check = _find_check(fault)
-    repaired = check.resolved_text_by_subject.get(name.partition("/")[2], check.resolved_text)
-    return (
-        format_alarm_end(repaired, name) if "/" in name else to_sentence(format_alarm_end(repaired, name)).rstrip(".")
-    )
+    repaired = format_alarm_end(check.resolved_text_by_subject.get(name.partition("/")[2], check.resolved_text), name)
+    # A text about one node may begin with the node's name, which must not be capitalized.
+    return repaired if "/" in name else to_sentence(repaired).rstrip(".")
 
 
 def is_resolved(fault: SubjectFacts) -> bool:
     """Return whether the alarm needs no attention: it has ended, its node is back, or it is a test."""
-    outage = fault.subject.outage
-    over = outage.ended > 0 and fault.presence is not NodePresence.AWAY
-    return over or _is_node_back(fault) or outage.problem is OutageKind.TEST
+    over = fault.outage.ended > 0 and fault.presence is not NodePresence.AWAY
+    return over or _is_node_back(fault) or fault.outage.problem is OutageKind.TEST
 
 
 def fault_section(facts: MessageFacts, fault: SubjectFacts, title: str = "") -> MessageSection:
     """Return the section below the fault's title. It adds no advice, because an alarm's text includes that."""
-    outage = fault.subject.outage
+    outage = fault.outage
     format_time = job_time_formatter(None, facts.now)
     if outage.ended:
         rows = (
@@ -76,11 +74,10 @@ def _is_node_back(fault: SubjectFacts) -> bool:
 
 
 def _is_repaired(fault: SubjectFacts) -> bool:
-    name = fault.subject.name
-    outage = fault.subject.outage
     # The record has no field that says why the alarm ended, so its closing text is compared with the templates.
-    other_ends = (*UnrepairedEnd, *_find_check(fault).other_end_texts)
-    return outage.ended > 0 and all(outage.detail != format_alarm_end(end, name) for end in other_ends)
+    ends = (*UnrepairedEnd, *_find_check(fault).other_end_texts)
+    end_texts = [format_alarm_end(end, fault.subject.name) for end in ends]
+    return fault.outage.ended > 0 and fault.outage.detail not in end_texts
 
 
 def _find_check(fault: SubjectFacts) -> HealthCheck:

@@ -30,7 +30,7 @@ from dkronpy.features.alerts.messages.facts import JobChange, LastSuccess, Messa
 from dkronpy.features.alerts.messages.message import last_lines
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.features.alerts.store.silences import ActiveSilences
-from dkronpy.storage.catalog.chains import descendants, find_blocking_ancestors
+from dkronpy.storage.catalog.chains import descendants, find_blocking_ancestors, get_job_definition
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 from dkronpy.storage.store.contract import StoreError
@@ -46,10 +46,10 @@ def current_facts(
 ) -> SubjectFacts:
     """Return the subject's current state, with its job, its node's status, and who has acknowledged the failure."""
     if not subject.outage.concerns_job:
-        return SubjectFacts(_refresh_alarm(subject, mirror), presence=_node_presence(subject, None, mirror, members))
-    stored = mirror.jobs.get(subject.name)
+        presence = _node_presence(subject.outage.node, None, mirror, members)
+        return SubjectFacts(_refresh_alarm(subject, mirror), presence=presence)
     state = mirror.states.get(subject.name)
-    job = None if stored is None else stored.value
+    job = get_job_definition(mirror, subject.name)
     relapsed = False
     if state is not None and (newest := state.value.outage) is not None and subject.trend is None:
         if not subject.ended:
@@ -59,25 +59,21 @@ def current_facts(
     elif state is not None and subject.trend is None and not subject.ended:
         subject = _end_if_succeeded(subject, state.value)
     acknowledgement = silences.acknowledgement(subject.name)
-    taken_by = None if acknowledgement is None else acknowledgement.by
-    return SubjectFacts(
-        subject,
-        job,
-        presence=_node_presence(subject, job, mirror, members),
-        is_broken_again=relapsed,
-        acknowledged_by=subject.by if subject.occasion is NotificationReason.TAKEN else taken_by,
-    )
+    acknowledged_by = None if acknowledgement is None else acknowledgement.by
+    if subject.occasion is NotificationReason.TAKEN:
+        acknowledged_by = subject.by
+    presence = _node_presence(subject.outage.node, job, mirror, members)
+    return SubjectFacts(subject, job, presence=presence, is_broken_again=relapsed, acknowledged_by=acknowledged_by)
 
 
 def _end_if_succeeded(subject: NotificationSubject, state: JobState) -> NotificationSubject:
     """Mark the subject as ended if its job has succeeded since. The job's state has no outage that would show this,
     because disabling a job deletes its outage."""
-    outage = subject.outage
-    flapping = subject.flapping
     ended = state.last_success or 0
-    if ended <= max(outage.since, outage.noticed):
+    if ended <= max(subject.outage.since, subject.outage.noticed):
         return subject
-    return replace(subject, outage=replace(outage, ended=ended), flapping=flapping and replace(flapping, ended=ended))
+    flapping = subject.flapping and replace(subject.flapping, ended=ended)
+    return replace(subject, outage=replace(subject.outage, ended=ended), flapping=flapping)
 
 
 def _refresh_job(subject: NotificationSubject, newest: Outage, state: JobState) -> NotificationSubject:
@@ -112,10 +108,7 @@ def _refresh_alarm(subject: NotificationSubject, mirror: Mirror) -> Notification
     return replace(subject, outage=next(ends, outage))
 
 
-def _node_presence(
-    subject: NotificationSubject, job: Job | None, mirror: Mirror, members: Iterable[Member]
-) -> NodePresence:
-    name = subject.outage.node
+def _node_presence(name: str, job: Job | None, mirror: Mirror, members: Iterable[Member]) -> NodePresence:
     if name in mirror.drains:
         return NodePresence.DRAINED
     member = next((member for member in members if member.name == name), None) if name else None
@@ -127,11 +120,8 @@ def _node_presence(
 def _find_blocked_jobs(name: str, mirror: Mirror) -> tuple[str, ...]:
     """Return the dependent jobs that would run if the job `name` worked, direct children first."""
     dependents = (stored.value for child in descendants(mirror, name) if (stored := mirror.jobs.get(child)) is not None)
-    return tuple(
-        job.name
-        for job in dependents
-        if not (job.disabled or job.shadow) and name in find_blocking_ancestors(mirror, job)
-    )
+    enabled = (job for job in dependents if not (job.disabled or job.shadow))
+    return tuple(job.name for job in enabled if name in find_blocking_ancestors(mirror, job))
 
 
 # ---- Facts that must be read from the run history and the store.
@@ -170,7 +160,7 @@ class FactGatherer:
         ]
         order = sorted(range(len(jobs)), key=lambda index: _detail_priority(jobs[index]))
         for index in order if separate else order[:MAX_DETAILED_JOBS]:
-            jobs[index] = _with_fires(replace(jobs[index], has_details=True), exclusions, now)
+            jobs[index] = _with_next_run(replace(jobs[index], has_details=True), exclusions, now)
         order = [index for index in order if jobs[index].job is not None]
         with_link = partial(self._with_link, public_url, notification.channel)
         # The history and the store have separate timeouts, so that the message can use one if the other hangs.
@@ -182,7 +172,7 @@ class FactGatherer:
 
     def _with_mirror_data(self, facts: SubjectFacts) -> SubjectFacts:
         job = facts.job
-        outage = facts.subject.outage
+        outage = facts.outage
         if job is None or facts.subject.trend is not None:
             return facts
         runs = [stored.value for stored in self.mirror.executions.get(job.name, {}).values()]
@@ -197,9 +187,8 @@ class FactGatherer:
 
     async def _with_run(self, facts: SubjectFacts) -> SubjectFacts:
         subject = facts.subject
-        outage = facts.subject.outage
         name = subject.name
-        group = _last_run(outage)
+        group = _last_run(facts.outage)
         if subject.trend is not None or not group:  # a blocked job has no run
             return facts
         if not facts.run or any(map(_is_cancelled_retry, facts.run)):  # the store forgets earlier attempts
@@ -210,23 +199,24 @@ class FactGatherer:
             older = ExecutionQuery(job=name, states=_NEVER_RAN_STATES, until=group)
             shared = (await self.history.query(older, limit=1)).executions
             run = tuple(execution for execution in shared if execution.last >= group)
-        if outage.problem is OutageKind.LONG and _has_failed(run):  # the slow run has failed in the meantime
-            subject = replace(subject, outage=replace(outage, problem=OutageKind.FAILED, detail=""))
+        if facts.outage.problem is OutageKind.LONG and _has_failed(run):  # the slow run has failed in the meantime
+            subject = replace(subject, outage=replace(facts.outage, problem=OutageKind.FAILED, detail=""))
         return replace(facts, subject=subject, run=run)
 
     async def _with_details(self, facts: SubjectFacts) -> SubjectFacts:
         ran = [execution for execution in facts.failed_executions if execution.state.may_have_run]
-        if ran and (facts.has_details or not facts.subject.outage.recovery_due):
+        if ran and (facts.has_details or not facts.outage.recovery_due):
             output = await self._read_output(ran[0])
             shown = last_lines(output) if facts.has_details else ""
             facts = replace(facts, output=shown, error_line=_find_error_line(ran[0], output))
         if not facts.has_details or facts.subject.trend is not None:
             return facts
-        outage = facts.subject.outage
-        first = outage.group or outage.last or outage.since
+        first = facts.outage.group or facts.outage.last or facts.outage.since
         before = ExecutionQuery(job=facts.subject.name, states=frozenset({State.SUCCESS}), until=first - 1)
         if successes := (await self.history.query(before, limit=1)).executions:
-            facts = replace(facts, last_success=_to_success(successes[0]))
+            last = successes[0]
+            success = LastSuccess(last.decided or last.group, last.node, last.started or 0, last.finished or 0)
+            facts = replace(facts, last_success=success)
         return facts
 
     async def _read_output(self, execution: Execution) -> bytes:
@@ -265,7 +255,7 @@ class FactGatherer:
         return replace(facts, changes=tuple(changes))
 
 
-def _with_fires(facts: SubjectFacts, exclusions: Exclusions, now: TimeNs) -> SubjectFacts:
+def _with_next_run(facts: SubjectFacts, exclusions: Exclusions, now: TimeNs) -> SubjectFacts:
     job = facts.job
     schedule = None if job is None else readable_schedule(job)
     fires = [] if job is None or schedule is None else exclusions.next_fires(job, schedule, now, 2)
@@ -299,10 +289,8 @@ def _changed_fields(before: Mapping[str, Any], after: Mapping[str, Any], path: s
 def _detail_priority(facts: SubjectFacts) -> tuple[bool, ...]:
     """Return a sort key that puts the subjects first whose details help most. Alarms, recovered jobs, and jobs that
     only wait for a node or a parent come later."""
-    subject = facts.subject
-    outage = facts.subject.outage
-    is_waiting = bool(outage.node or outage.blocked_by)
-    return not outage.concerns_job, subject.ended > 0, not facts.is_urgent, is_waiting, not facts.is_broken
+    is_waiting = bool(facts.outage.node or facts.outage.blocked_by)
+    return not facts.outage.concerns_job, facts.subject.ended > 0, not facts.is_urgent, is_waiting, not facts.is_broken
 
 
 def _last_run(outage: Outage) -> int:
@@ -343,12 +331,6 @@ def _find_error_line(execution: Execution, output: bytes) -> str:
         return to_single_line(find_error_line(output))
     status = output.partition(b"\n")[0].partition(b"|")[0]  # the status text of a Nagios-style check
     return to_single_line(status.decode(errors="replace")) if len(output) < EXAMINED_TAIL_BYTES else ""
-
-
-def _to_success(execution: Execution) -> LastSuccess:
-    return LastSuccess(
-        execution.decided or execution.group, execution.node, execution.started or 0, execution.finished or 0
-    )
 
 
 def _success_before(state: JobState, outage: Outage) -> LastSuccess | None:

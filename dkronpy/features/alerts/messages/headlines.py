@@ -67,53 +67,56 @@ class Headline(NamedTuple):
 
 
 def describe_problem(facts: SubjectFacts, now: TimeNs) -> Headline:
-    outage = facts.subject.outage
+    outage = facts.outage
     if outage.blocked_by and outage.ended:
-        return Headline(JobCondition.BLOCKED, "was blocked", "", f"it waited for {outage.blocked_by}")
+        return Headline(JobCondition.BLOCKED, "was blocked", reason=f"it waited for {outage.blocked_by}")
     if outage.blocked_by:
-        return Headline(JobCondition.BLOCKED, "is blocked", "", outage.detail)
-    return _DESCRIBERS_BY_PROBLEM[outage.problem](facts, now)
+        return Headline(JobCondition.BLOCKED, "is blocked", reason=outage.detail)
+    match outage.problem:
+        case OutageKind.FAILED:
+            return _describe_failure(facts)
+        case OutageKind.MISSED:
+            return _describe_missed_run(facts)
+        case OutageKind.LATE:
+            return _describe_late_run(facts, now)
+        case OutageKind.LONG:
+            return _describe_long_run(facts, now)
+        case OutageKind.UNUSUAL:
+            return _describe_unusual_run(facts, now)
+        case OutageKind.FAULT | OutageKind.TEST:
+            return Headline(JobCondition.FAILED, "has a fault", reason=outage.detail)
 
 
-def _describe_failure(facts: SubjectFacts, _: TimeNs) -> Headline:
-    outage = facts.subject.outage
+def _describe_failure(facts: SubjectFacts) -> Headline:
+    outage = facts.outage
     failed = facts.failed_executions
     if not failed:
-        return Headline(
-            JobCondition.FAILED, "failed", outage.node and f" on {outage.node}", outage.detail or outage.cause
-        )
+        where = outage.node and f" on {outage.node}"
+        return Headline(JobCondition.FAILED, "failed", where, outage.detail or outage.cause)
     first = failed[0]
     where = f" on {len(failed)} of {len(facts.run)} nodes" if len(failed) > 1 else first.node and f" on {first.node}"
     if not first.state.may_have_run:
-        return Headline(
-            JobCondition.MISSED,
-            "did not run",
-            where,
-            _describe_absence(facts) or explain_failure(first) or explain_reason(first),
-        )
-    return Headline(
-        JobCondition.FAILED, FAILURE_VERBS.get(first.state, "failed"), where, facts.error_line or explain_failure(first)
-    )
+        reason = _describe_absence(facts) or explain_failure(first) or explain_reason(first)
+        return Headline(JobCondition.MISSED, "did not run", where, reason)
+    reason = facts.error_line or explain_failure(first)
+    return Headline(JobCondition.FAILED, FAILURE_VERBS.get(first.state, "failed"), where, reason)
 
 
 def _describe_absence(facts: SubjectFacts) -> str:
     """Return a clause about the absent node that caused the outage, or "" if the outage has another cause."""
-    node = facts.subject.outage.node
+    node = facts.outage.node
     return node and f"{node} {'is drained' if facts.presence is NodePresence.DRAINED else 'was away'}"
 
 
-def _describe_missed_run(facts: SubjectFacts, _: TimeNs) -> Headline:
-    outage = facts.subject.outage
+def _describe_missed_run(facts: SubjectFacts) -> Headline:
+    outage = facts.outage
     if facts.job is not None and facts.job.is_external:
         return Headline(JobCondition.MISSED, "did not report a run" if outage.ended else "has not reported a run")
-    if facts.failed_executions and (first := facts.failed_executions[0]).state is State.KILLED:
+    first = next(iter(facts.failed_executions), None)
+    if first is not None and first.state is State.KILLED:
         return Headline(JobCondition.REPLACED, "did not finish", f" on {first.node}", outage.detail or first.error)
-    reason = (
-        _describe_absence(facts)
-        or outage.detail
-        or (explain_reason(facts.failed_executions[0]) if facts.failed_executions else "")
-    )
-    return Headline(JobCondition.MISSED, "did not run", "", reason)
+    reason = _describe_absence(facts) or outage.detail or (explain_reason(first) if first is not None else "")
+    return Headline(JobCondition.MISSED, "did not run", reason=reason)
 
 
 def _describe_late_run(facts: SubjectFacts, now: TimeNs) -> Headline:
@@ -122,25 +125,20 @@ def _describe_late_run(facts: SubjectFacts, now: TimeNs) -> Headline:
     if first is not None and first.started:
         delay = f"{format_span(first.started - first.fire)} after it was due"
         return Headline(JobCondition.LATE, "started late", f" on {first.node}", delay)
-    if first is None or first.state.is_final or facts.subject.outage.ended:
-        return Headline(JobCondition.LATE, "was late", "", _describe_absence(facts))
+    if first is None or first.state.is_final or facts.outage.ended:
+        return Headline(JobCondition.LATE, "was late", reason=_describe_absence(facts))
     reason = _describe_absence(facts) or (explain_reason(first) if first.is_waiting else "")
-    return Headline(
-        JobCondition.WAITING, "has not started", "", reason or f"it was due {format_span(now - first.fire)} ago"
-    )
+    delay = f"it was due {format_span(now - first.fire)} ago"
+    return Headline(JobCondition.WAITING, "has not started", reason=reason or delay)
 
 
 def _describe_long_run(facts: SubjectFacts, now: TimeNs) -> Headline:
     started = (execution for execution in facts.run if execution.started)
     slowest = max(started, key=lambda one: (not one.finished, (one.finished or now) - (one.started or 0)), default=None)
-    over = facts.subject.outage.ended > 0 if slowest is None else bool(slowest.finished)
-    problem = (
-        Headline(JobCondition.LONG, "took too long")
-        if over
-        else Headline(JobCondition.RUNNING, "has been running too long")
-    )
+    over = facts.outage.ended > 0 if slowest is None else bool(slowest.finished)
+    condition = JobCondition.LONG if over else JobCondition.RUNNING
     if slowest is None or slowest.started is None:
-        return problem
+        return Headline(condition, condition.singular)
     took = format_span((slowest.finished or now) - slowest.started) + ("" if over else " so far")
     expected = facts.job.expected if facts.job is not None else 0
     usual = facts.last_success.finished - facts.last_success.started if facts.last_success is not None else 0
@@ -148,39 +146,21 @@ def _describe_long_run(facts: SubjectFacts, now: TimeNs) -> Headline:
         took += f", {format_span(expected)} expected"
     elif usual:
         took += f", {format_span(usual)} the last time"
-    return problem._replace(where=f" on {slowest.node}", reason=took)
+    return Headline(condition, condition.singular, f" on {slowest.node}", took)
 
 
 def _describe_unusual_run(facts: SubjectFacts, now: TimeNs) -> Headline:
     if (trend := facts.subject.trend) is not None:
-        growth = f"from {format_span(trend.first)} to {format_span(trend.last)} since {format_since(facts.job, now, trend.since)}"
-        return Headline(JobCondition.SLOWER, "takes longer each day", "", growth)
-    outage = facts.subject.outage
-    return Headline(
-        JobCondition.UNUSUAL, f"succeeded, but {'looked' if outage.ended else 'looks'} unusual", "", outage.detail
-    )
-
-
-def _describe_fault(facts: SubjectFacts, _: TimeNs) -> Headline:
-    return Headline(JobCondition.FAILED, "has a fault", "", facts.subject.outage.detail)
-
-
-_DESCRIBERS_BY_PROBLEM: Final = {
-    OutageKind.FAILED: _describe_failure,
-    OutageKind.MISSED: _describe_missed_run,
-    OutageKind.LATE: _describe_late_run,
-    OutageKind.LONG: _describe_long_run,
-    OutageKind.UNUSUAL: _describe_unusual_run,
-    OutageKind.FAULT: _describe_fault,
-    OutageKind.TEST: _describe_fault,
-}
+        since = format_since(facts.job, now, trend.since)
+        growth = f"from {format_span(trend.first)} to {format_span(trend.last)} since {since}"
+        return Headline(JobCondition.SLOWER, "takes longer each day", reason=growth)
+    verb = f"succeeded, but {'looked' if facts.outage.ended else 'looks'} unusual"
+    return Headline(JobCondition.UNUSUAL, verb, reason=facts.outage.detail)
 
 
 # ---- The job's current condition, for a receiver that may have been notified before.
 
-_REPEAT_OCCASIONS: Final = frozenset(
-    {NotificationReason.REMINDER, NotificationReason.UNSILENCED, NotificationReason.RETURNED}
-)
+_REPEAT_OCCASIONS: Final = (NotificationReason.REMINDER, NotificationReason.UNSILENCED, NotificationReason.RETURNED)
 _STILL_BROKEN_VERBS: Final = {
     JobCondition.FAILED: "still fails",
     JobCondition.MISSED: "still does not run",
@@ -222,18 +202,15 @@ def write_headline(facts: MessageFacts, job: SubjectFacts) -> Headline:
 
 
 def _describe_recovery(facts: MessageFacts, job: SubjectFacts, problem: Headline) -> Headline:
-    outage = job.subject.outage
+    outage = job.outage
     if job.is_broken_again:
         return Headline(JobCondition.RELAPSED, "worked for a while, but is broken again")
     if job.subject.flapping is not None:
-        return Headline(
-            JobCondition.STABLE, f"has stayed well since {format_since(job.job, facts.now, job.subject.ended)}"
-        )
+        since = format_since(job.job, facts.now, job.subject.ended)
+        return Headline(JobCondition.STABLE, f"has stayed well since {since}")
     if outage.blocked_by:
         return problem._replace(condition=JobCondition.UNBLOCKED, verb=JobCondition.UNBLOCKED.singular)
-    slow = (
-        problem.condition in (JobCondition.LATE, JobCondition.LONG) and len(job.run) > 0 and not job.failed_executions
-    )
+    slow = problem.condition in (JobCondition.LATE, JobCondition.LONG) and job.run and not job.failed_executions
     if not facts.was_outage_notified(job):
         again = ", but succeeded" if slow else ", but works again"
         return problem._replace(condition=JobCondition.RECOVERED, where=problem.where + again)
@@ -244,13 +221,11 @@ def _describe_recovery(facts: MessageFacts, job: SubjectFacts, problem: Headline
 
 def _describe_still_broken(facts: MessageFacts, job: SubjectFacts, problem: Headline) -> Headline:
     """Say that a job is still broken. "Still fails" would be wrong for a job that has only run and failed once."""
-    outage = job.subject.outage
-    if outage.count == 1:
+    if job.outage.count == 1:
         return problem._replace(condition=JobCondition.STILL_BROKEN, where=f"{problem.where} and is still broken")
-    runs = f"{pluralize(outage.count, 'run')} since {format_since(job.job, facts.now, outage.since)}"
-    return Headline(
-        JobCondition.STILL_BROKEN, _STILL_BROKEN_VERBS[problem.condition], f"{problem.where} ({runs})", problem.reason
-    )
+    runs = f"{pluralize(job.outage.count, 'run')} since {format_since(job.job, facts.now, job.outage.since)}"
+    verb = _STILL_BROKEN_VERBS[problem.condition]
+    return Headline(JobCondition.STILL_BROKEN, verb, f"{problem.where} ({runs})", problem.reason)
 
 
 def _describe_failure_rate(flapping: Flapping) -> str:

@@ -49,7 +49,6 @@ def quote_response(content: str, secrets: Iterable[str], limit: int = 200) -> st
 CONNECT_TIMEOUT_SECONDS: Final = 10.0
 READ_TIMEOUT_SECONDS: Final = 30.0
 _JSON_HEADERS: Final = {"Content-Type": "application/json"}
-_USER_AGENT_HEADERS: Final = {"User-Agent": f"dkron/{__version__}"}
 _RESPONSE_PREVIEW_BYTES: Final = 2000
 _MAX_RESPONSE_BYTES: Final = 1 << 20
 
@@ -84,7 +83,8 @@ async def send_request(
         headers = {**headers, "Authorization": aiohttp.encode_basic_auth(*login, encoding="utf-8")}
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=READ_TIMEOUT_SECONDS)
     session = aiohttp.ClientSession(
-        headers=_USER_AGENT_HEADERS,
+        headers={"User-Agent": f"dkron/{__version__}"},
+        skip_auto_headers=["Content-Type"],
         timeout=timeout,
         cookie_jar=aiohttp.DummyCookieJar(),
         middlewares=(proxy_middleware,),
@@ -94,14 +94,7 @@ async def send_request(
     try:
         async with (
             session,
-            session.request(
-                method,
-                verbatim_url(url),
-                data=body,
-                headers=headers,
-                allow_redirects=False,
-                skip_auto_headers=["Content-Type"],
-            ) as response,
+            session.request(method, verbatim_url(url), data=body, headers=headers, allow_redirects=False) as response,
         ):
             content = await response.content.read(_RESPONSE_PREVIEW_BYTES)
             while read and (more := await response.content.read(_MAX_RESPONSE_BYTES - len(content))):
@@ -113,9 +106,8 @@ async def send_request(
     except aiohttp.ClientConnectorCertificateError:
         raise DeliveryError(f"{receiver} has a certificate that is not valid here") from None
     except aiohttp.ClientConnectorSSLError:
-        raise DeliveryError(
-            f"{receiver} does not speak TLS: check whether its URL begins with http:// or https://"
-        ) from None
+        fix = "check whether its URL begins with http:// or https://"
+        raise DeliveryError(f"{receiver} does not speak TLS: {fix}") from None
     except aiohttp.ClientConnectorError as error:
         number = error.os_error.errno or 0
         reason = os.strerror(number) if number > 0 else "its name is unknown"
@@ -126,9 +118,8 @@ async def send_request(
         why = quote_response(content[:_RESPONSE_PREVIEW_BYTES].decode(errors="replace"), secrets)
         wait = response.headers.get("Retry-After", "")
         seconds = float(wait) if response.status == 429 and re.fullmatch(r"[0-9]+(\.[0-9]+)?", wait) else None
-        raise ReceiverStatusError(
-            f"{receiver} answered {response.status}{_status_advice(response.status)}{why}", seconds
-        )
+        advice = _status_advice(response.status)
+        raise ReceiverStatusError(f"{receiver} answered {response.status}{advice}{why}", seconds)
     return content
 
 
@@ -155,11 +146,11 @@ def json_size(body: Json) -> int:
 
 async def post(url: str, body: object, service: str, *, authorization: str = "", secrets: Sequence[str] = ()) -> bytes:
     """Send JSON, and return the response body. Raises DeliveryError."""
-    return await _call_service("POST", url, msgspec.json.encode(body), service, authorization, secrets)
+    return await _call("POST", url, msgspec.json.encode(body), service, authorization, secrets)
 
 
 async def get(url: str, service: str, *, authorization: str = "", secrets: Sequence[str] = ()) -> bytes:
-    return await _call_service("GET", url, b"", service, authorization, secrets)
+    return await _call("GET", url, b"", service, authorization, secrets)
 
 
 def decode_response(content: bytes, type: type[_Response], service: str) -> _Response:
@@ -169,9 +160,7 @@ def decode_response(content: bytes, type: type[_Response], service: str) -> _Res
         raise DeliveryError(f"the server does not answer as {service} does: check its URL") from None
 
 
-async def _call_service(
-    method: str, url: str, body: bytes, service: str, authorization: str, secrets: Sequence[str]
-) -> bytes:
+async def _call(method: str, url: str, body: bytes, service: str, authorization: str, secrets: Sequence[str]) -> bytes:
     parts = urlsplit(url)
     receiver = f"{service} at {parts.netloc.rpartition('@')[2]}"
     # By default, the URL is the secret: services put their token at the end of the path, or into the query.
@@ -188,7 +177,6 @@ async def _call_service(
             await asyncio.sleep(error.retry_after)
             continue
         if _WEB_PAGE_PATTERN.match(content):
-            raise DeliveryError(
-                f"{receiver} answered with a web page: check its URL, and that no sign-in is in front of it"
-            )
+            fix = "check its URL, and that no sign-in is in front of it"
+            raise DeliveryError(f"{receiver} answered with a web page: {fix}")
         return content

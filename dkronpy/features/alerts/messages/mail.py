@@ -141,10 +141,8 @@ async def _greet(client: aiosmtplib.SMTP, encryption: Encryption) -> None:
 async def _log_in(client: aiosmtplib.SMTP, server: MailServer) -> None:
     encrypted = client.get_transport_info("sslcontext") is not None
     if not (encrypted or server.is_local or server.encryption is Encryption.NONE):
-        raise DeliveryError(
-            f"{server} offers no encryption, so the password was not sent: use a port with encryption, such as 587, or "
-            "a server that needs no login"
-        )
+        fix = "use a port with encryption, such as 587, or a server that needs no login"
+        raise DeliveryError(f"{server} offers no encryption, so the password was not sent: {fix}")
     await client.login(server.username, server.password)
 
 
@@ -168,9 +166,8 @@ def _explain_error(server: MailServer, error: Exception, sender: str) -> str:
         reply = quote_response(f"{error.code} {error.message}", secrets)
     match error:
         case aiosmtplib.SMTPAuthenticationError():
-            return (
-                f"{server} rejects the login of {to_single_line(server.username, 100)}: check {server.login_settings}"
-            )
+            user = to_single_line(server.username, 100)
+            return f"{server} rejects the login of {user}: check {server.login_settings}"
         case aiosmtplib.SMTPResponseException() if error.code == _LOGIN_REQUIRED_CODE:
             return f"{server} needs a login or encryption: check {server.login_settings}"
         case aiosmtplib.SMTPSenderRefused():
@@ -195,9 +192,8 @@ def _explain_error(server: MailServer, error: Exception, sender: str) -> str:
         case aiosmtplib.SMTPException():
             return f"{server} can't take the mail{quote_response(str(error), secrets)}"
         case OSError():
-            return (
-                f"{server} can't be reached ({to_single_line(error.strerror or str(error))}): check {server.settings}"
-            )
+            why = to_single_line(error.strerror or str(error))
+            return f"{server} can't be reached ({why}): check {server.settings}"
         case _:
             return f"{server} can't be used{quote_response(str(error), secrets)}: check {server.settings}"
 
@@ -223,9 +219,8 @@ class Mailer:
         a receiver still lacks the mail, or PermanentDeliveryError if no retry can change that."""
         results = self._final_results.get(id, {})
         if remaining := [receiver for receiver in receivers if receiver not in results]:
-            results = (
-                results | dict.fromkeys(remaining) | await deliver_mail(server, mail, remaining, settings.mail_helo)
-            )
+            refusals = await deliver_mail(server, mail, remaining, settings.mail_helo)
+            results = results | dict.fromkeys(remaining) | refusals
         self._final_results.pop(id, None)
         errors = [error for receiver in receivers if (error := results[receiver]) is not None]
         if not errors:
@@ -249,14 +244,11 @@ def choose_mail_server(mail: Mail | None, settings: Settings) -> MailServer:
         return MailServer(mail.host, port, mail.encryption, mail.username, mail.password, *where)
     if not settings.mail_host:
         for_all = "set mail-host on every server, which also mails every run of jobs with an owner_email"
-        raise DeliveryError(
-            f"there is no mail server: {for_all if mail is None else 'set host in the channel (--host)'}"
-        )
-    login = (
-        (mail.username, mail.password) if mail and mail.username else (settings.mail_username, settings.mail_password)
-    )
-    port = (mail.port if mail else 0) or settings.mail_port
-    return MailServer(settings.mail_host, port, mail.encryption if mail else Encryption.AUTO, *login)
+        fix = for_all if mail is None else "set host in the channel (--host)"
+        raise DeliveryError(f"there is no mail server: {fix}")
+    mail = mail or Mail(to=())
+    login = (mail.username, mail.password) if mail.username else (settings.mail_username, settings.mail_password)
+    return MailServer(settings.mail_host, mail.port or settings.mail_port, mail.encryption, *login)
 
 
 def choose_sender(mail: Mail | None, settings: Settings) -> str:
@@ -266,11 +258,8 @@ def choose_sender(mail: Mail | None, settings: Settings) -> str:
 
 def parse_addresses(text: str) -> list[str]:
     """Return the addresses in a job's `owner_email`. Raises DeliveryError if there is none."""
-    addresses = [
-        address
-        for _, address in getaddresses([to_single_line(text, 10_000)])
-        if MAIL_ADDRESS_PATTERN.fullmatch(address)
-    ]
+    entries = getaddresses([to_single_line(text, 10_000)])
+    addresses = [address for _, address in entries if MAIL_ADDRESS_PATTERN.fullmatch(address)]
     if not addresses:
         raise DeliveryError(f"{to_single_line(text, 100)!r} is not a mail address: correct the job's owner_email")
     return list(dict.fromkeys(addresses))

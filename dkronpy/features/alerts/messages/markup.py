@@ -12,11 +12,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.features.alerts.messages.message import (
-    MAX_PARAGRAPH_CHARS,
     AlertMessage,
     MessageLink,
     MessageSection,
     defuse_markup,
+    to_paragraph,
 )
 from dkronpy.util.plain_text import sanitize_text, to_single_line
 
@@ -59,7 +59,7 @@ class ChatMarkup(ABC):
     def format_link(self, link: MessageLink) -> str: ...
 
     def format_line(self, text: str) -> str:
-        return self.escape(defuse_markup(to_single_line(text, MAX_PARAGRAPH_CHARS)))
+        return self.escape(defuse_markup(to_paragraph(text)))
 
     def format_heading(self, section: MessageSection) -> str:
         """Return the section's title and introduction."""

@@ -19,6 +19,10 @@ _MARKUP_START_PATTERN: Final = re.compile(r"@(?=[\w&])|<(?=\S|[^\n<>]*\|)|\](?=\
 """Matches the start of a mention, tag or link in chat markup. In Markdown, `&#64;` is an `@`."""
 
 
+def to_paragraph(text: str) -> str:
+    return to_single_line(text, MAX_PARAGRAPH_CHARS)
+
+
 def defuse_markup(text: str) -> str:
     """Insert a zero-width space into anything that a chat service could read as a mention, a tag or a link."""
     return _MARKUP_START_PATTERN.sub("\\g<0>\u200b", text)
@@ -45,6 +49,7 @@ def last_lines(output: bytes) -> str:
 
 MAX_SUBJECT_CHARS: Final = 120
 MAX_PARAGRAPH_CHARS: Final = 1000
+OUTPUT_CAPTION: Final = "Last lines of the output:"
 
 
 class Tone(Enum):
@@ -94,9 +99,6 @@ class AlertMessage(msgspec.Struct, frozen=True):
         return "#2e7d32" if self.tone is Tone.GOOD else "#c62828"
 
 
-OUTPUT_CAPTION: Final = "Last lines of the output:"
-
-
 def as_text(message: AlertMessage) -> str:
     """Return the message as plain text, which begins with the subject."""
     return "\n\n".join(filter(None, (to_single_line(message.subject), body_text(message)))) + "\n"
@@ -114,7 +116,7 @@ def body_text(message: AlertMessage) -> str:
 
 
 def _text_blocks(section: MessageSection) -> Iterator[str]:
-    yield to_single_line(section.text, MAX_PARAGRAPH_CHARS)
+    yield to_paragraph(section.text)
     width = max((len(label) for label, _ in section.facts), default=0) + 2
     yield "\n".join(f"{label + ':':<{width}}{to_single_line(value)}" for label, value in section.facts)
     if section.items:
@@ -122,7 +124,7 @@ def _text_blocks(section: MessageSection) -> Iterator[str]:
         yield "\n".join([*caption, *(f"- {to_single_line(item)}" for item in section.items)])
     if section.output:
         yield "\n".join([OUTPUT_CAPTION, *(f"  | {line}" for line in sanitize_text(section.output).split("\n"))])
-    yield to_single_line(section.advice, MAX_PARAGRAPH_CHARS)
+    yield to_paragraph(section.advice)
     yield "\n".join(f"{link.text}: {link.url}" for link in section.links)
 
 
@@ -134,9 +136,8 @@ _FONT_STYLE: Final = "font:15px/1.5 system-ui,-apple-system,'Segoe UI',Roboto,He
 def as_html(message: AlertMessage) -> str:
     """Return a page without scripts, pictures or anything that has to be loaded."""
     body = "".join(part for section in message.sections for part in _section_html(section))
-    notes = "".join(
-        f'<p style="margin:8px 0;opacity:.75;font-size:13px">{_escape_line(note)}</p>' for note in message.notes
-    )
+    note_style = "margin:8px 0;opacity:.75;font-size:13px"
+    notes = "".join(f'<p style="{note_style}">{_escape_line(note)}</p>' for note in message.notes)
     return (
         '<!doctype html><html lang="en"><head><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">'
@@ -183,7 +184,7 @@ def _section_html(section: MessageSection) -> Iterator[str]:
 
 
 def _paragraph_html(text: str) -> str:
-    return f'<p style="margin:12px 0 8px">{escape(to_single_line(text, MAX_PARAGRAPH_CHARS))}</p>'
+    return f'<p style="margin:12px 0 8px">{escape(to_paragraph(text))}</p>'
 
 
 def _escape_line(text: str) -> str:

@@ -8,18 +8,15 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from dkronpy.features.alerts.messages.message import MAX_PARAGRAPH_CHARS, AlertMessage, MessageSection
-from dkronpy.util.plain_text import to_single_line
+from dkronpy.features.alerts.messages.message import MAX_PARAGRAPH_CHARS, AlertMessage, MessageSection, to_paragraph
 
-_Body = TypeVar("_Body")
+Body = TypeVar("Body")
 
 SHORTENED_NOTE: Final = "This message was shortened."
 _ELLIPSIS: Final = "…"
 
 
-def shorten_to_fit(
-    message: AlertMessage, render: Callable[[AlertMessage], _Body], fits: Callable[[_Body], bool]
-) -> _Body:
+def shorten_to_fit(message: AlertMessage, render: Callable[[AlertMessage], Body], fits: Callable[[Body], bool]) -> Body:
     """Render the longest version of a message that fits. If no version fits, render only the subject line."""
     bodies = map(render, _shorter_versions(message))
     return next(filter(fits, bodies), None) or render(replace(message, sections=(), notes=()))
@@ -87,16 +84,12 @@ def _shorten_section(section: MessageSection, lines: int, width: int) -> Message
         output = [_ELLIPSIS, *output[1 - lines :]]
     return replace(
         section,
-        text=_shorten_text(section.text, width),
-        facts=tuple((label, _shorten_text(value, width)) for label, value in section.facts),
-        items=tuple(_shorten_text(item, width) for item in items),
+        text=_without_middle(to_paragraph(section.text), width),
+        facts=tuple((label, _without_middle(to_paragraph(value), width)) for label, value in section.facts),
+        items=tuple(_without_middle(to_paragraph(item), width) for item in items),
         output="\n".join(_without_middle(line, width) for line in output),
-        advice=_shorten_text(section.advice, width),
+        advice=_without_middle(to_paragraph(section.advice), width),
     )
-
-
-def _shorten_text(text: str, width: int) -> str:
-    return _without_middle(to_single_line(text, MAX_PARAGRAPH_CHARS), width)
 
 
 def _without_middle(line: str, width: int) -> str:

@@ -9,16 +9,7 @@ from typing import Final, NamedTuple
 
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.schedule.wording import job_time_formatter
-from dkronpy.features.alerts.messages.details import (
-    NOT_REPEATED_ADVICE,
-    describe_blocked_jobs,
-    format_owner,
-    job_sections,
-    job_url,
-    mute_commands,
-    node_advice,
-    recovery_advice,
-)
+from dkronpy.features.alerts.messages import details
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
 from dkronpy.features.alerts.messages.faults import fault_section, fault_title, is_resolved
 from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, explain_occasion, write_headline
@@ -35,7 +26,6 @@ _PRESENCE_PHRASES: Final = {
     NodePresence.BACK: "was away, but is back",
     NodePresence.UNKNOWN: "was away",
 }
-_SEVERITY_RANKS: Final = {condition: rank for rank, condition in enumerate(JobCondition)}
 
 
 class GroupHeading(NamedTuple):
@@ -49,7 +39,7 @@ class GroupHeading(NamedTuple):
 
 def _group_jobs(facts: MessageFacts) -> dict[GroupHeading, list[SubjectFacts]]:
     """Group the jobs by their heading. Groups with urgent jobs come first, then the worst conditions."""
-    jobs = [job for job in facts.subjects if job.subject.outage.concerns_job]
+    jobs = [job for job in facts.subjects if job.outage.concerns_job]
     headings = [_choose_heading(facts, job) for job in jobs]
     sizes = Counter(headings)
     groups: dict[GroupHeading, list[SubjectFacts]] = {}
@@ -58,25 +48,24 @@ def _group_jobs(facts: MessageFacts) -> dict[GroupHeading, list[SubjectFacts]]:
         groups.setdefault(shared, []).append(job)
 
     def rank(heading: GroupHeading) -> tuple[bool, int, bool]:
-        severity = -1 if heading.condition is None else _SEVERITY_RANKS[heading.condition]
+        severity = -1 if heading.condition is None else list(JobCondition).index(heading.condition)
         return not groups[heading][0].is_urgent, severity, not heading.cause
 
     return {heading: groups[heading] for heading in sorted(groups, key=rank)}
 
 
 def _choose_heading(facts: MessageFacts, job: SubjectFacts) -> GroupHeading:
-    outage = job.subject.outage
     condition = write_headline(facts, job).condition
     if not job.is_broken or condition in (JobCondition.FLAPPING, JobCondition.ACKNOWLEDGED):
         return GroupHeading(condition)
-    if outage.node:
-        return GroupHeading(node=outage.node, presence=job.presence)
-    return GroupHeading(condition, outage.cause if outage.problem is OutageKind.FAILED else "")
+    if job.outage.node:
+        return GroupHeading(node=job.outage.node, presence=job.presence)
+    return GroupHeading(condition, job.outage.cause if job.outage.problem is OutageKind.FAILED else "")
 
 
 def _cluster_faults(facts: MessageFacts) -> list[SubjectFacts]:
     """Return the cluster faults in the message, unresolved faults first."""
-    return sorted((job for job in facts.subjects if not job.subject.outage.concerns_job), key=is_resolved)
+    return sorted((job for job in facts.subjects if not job.outage.concerns_job), key=is_resolved)
 
 
 # ---- The summary.
@@ -88,7 +77,7 @@ def summary_title(facts: MessageFacts, *, brief: bool) -> str:
     more = facts.notification.more
     nodes = {heading.node for heading in groups} - {""}
     # The alarm about an absent node is left out if a group's heading already names that node.
-    faults = [fault for fault in _cluster_faults(facts) if fault.subject.outage.node not in nodes]
+    faults = [fault for fault in _cluster_faults(facts) if fault.outage.node not in nodes]
     alarms = [fault_title(fault) for fault in faults[:2]]
     if len(faults) > 2:
         alarms[1] = pluralize(len(faults) - 1, "more alarm")
@@ -110,12 +99,10 @@ def _summarize_group(facts: MessageFacts, heading: GroupHeading, jobs: Sequence[
     if heading.condition is None:
         affected = f"{number} affected{among}" if len(jobs) > 1 else f"{names} is affected"
         return f"{_format_heading(heading)}: {affected}"
+    if len(jobs) == 1 and brief:
+        return f"{names} {heading.condition.singular}"
     if len(jobs) == 1:
-        return (
-            f"{names} {heading.condition.singular}"
-            if brief
-            else write_headline(facts, first)._replace(reason="").format_for(names)
-        )
+        return write_headline(facts, first)._replace(reason="").format_for(names)
     if heading.cause:
         return f"{number} {heading.condition.plural}{among}: {heading.cause}"
     return f"{number} {heading.condition.plural}{among if brief else f': {names}'}"
@@ -145,9 +132,10 @@ def summary_sections(facts: MessageFacts) -> Iterator[MessageSection]:
     if more:
         yield MessageSection(text=f"{more} more {'job is' if more == 1 else 'jobs are'} affected.")
     for job in described:
-        yield from job_sections(facts, job, write_headline(facts, job).format_for(job.subject.name))
+        yield from details.job_sections(facts, job, write_headline(facts, job).format_for(job.subject.name))
     if linked and not facts.public_url:
-        yield MessageSection("For each job", facts=(("To see it", "dkron job show NAME"), *mute_commands("NAME")))
+        commands = (("To see it", "dkron job show NAME"), *details.mute_commands("NAME"))
+        yield MessageSection("For each job", facts=commands)
 
 
 def _select_detailed_jobs(facts: MessageFacts, jobs: Sequence[SubjectFacts]) -> list[SubjectFacts]:
@@ -155,11 +143,10 @@ def _select_detailed_jobs(facts: MessageFacts, jobs: Sequence[SubjectFacts]) -> 
     urgent, were edited or have notes."""
     different: dict[object, SubjectFacts] = {}
     for job in jobs:
-        if job.has_details and not job.subject.ended and (job.is_urgent or not job.subject.outage.node):
+        if job.has_details and not job.subject.ended and (job.is_urgent or not job.outage.node):
             is_special = job.is_urgent or job.changes or (job.job is not None and job.job.notes)
-            different.setdefault(
-                job.subject.name if is_special else (describe_problem(job, facts.now).reason, job.output), job
-            )
+            key = job.subject.name if is_special else (describe_problem(job, facts.now).reason, job.output)
+            different.setdefault(key, job)
     return [*different.values()]
 
 
@@ -170,14 +157,12 @@ def _group_section(
     if len(jobs) > MAX_LISTED_JOBS:
         lines.append(f"and {len(jobs) - MAX_LISTED_JOBS} more")
     advice = ""
-    if heading.condition is None:
-        advice = (
-            NOT_REPEATED_ADVICE
-            if heading.presence is NodePresence.BACK
-            else node_advice(heading.node, heading.presence)
-        )
+    if heading.presence is NodePresence.BACK:
+        advice = details.NOT_REPEATED_ADVICE
+    elif heading.node:
+        advice = details.node_advice(heading.node, heading.presence)
     elif heading.condition is JobCondition.RECOVERED:
-        advice = recovery_advice(facts, jobs)
+        advice = details.recovery_advice(facts, jobs)
     links = tuple(_job_link(facts, job) for job in jobs if job in linked) if facts.public_url else ()
     return MessageSection(_format_heading(heading), items=tuple(lines), advice=advice, links=links)
 
@@ -190,16 +175,13 @@ def _format_job_line(facts: MessageFacts, heading: GroupHeading, job: SubjectFac
     if heading.node:
         description = describe_problem(job, facts.now)
         reason = ""
-        name = f"{job_time_formatter(job.job, facts.now)(job.subject.outage.since)}: {name}"
-    owner_text = format_owner(job.job) if job.job is not None and job.is_broken else ""
-    remarks = explain_occasion(facts, job), describe_blocked_jobs(job), owner_text and f"owner: {owner_text}"
+        name = f"{job_time_formatter(job.job, facts.now)(job.outage.since)}: {name}"
+    owner_text = details.format_owner(job.job) if job.job is not None and job.is_broken else ""
+    remarks = explain_occasion(facts, job), details.describe_blocked_jobs(job), owner_text and f"owner: {owner_text}"
     return "; ".join(filter(None, (description._replace(reason=reason).format_for(name), *remarks)))
 
 
 def _job_link(facts: MessageFacts, job: SubjectFacts) -> MessageLink:
-    name = job.subject.name
-    return (
-        MessageLink(f"Take {name}", job.acknowledge_url)
-        if job.acknowledge_url
-        else MessageLink(f"Open {name}", job_url(facts, job))
-    )
+    if job.acknowledge_url:
+        return MessageLink(f"Take {job.subject.name}", job.acknowledge_url)
+    return MessageLink(f"Open {job.subject.name}", details.job_url(facts, job))

@@ -9,25 +9,19 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL, DurationTrend, Flapping, NotificationReason, OutageKind
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.missing_nodes import join_names_with_verb
 from dkronpy.core.schedule.wording import format_span, job_time_formatter
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.features.alerts.messages import message
 from dkronpy.features.alerts.messages.details import job_sections, job_url, summarize_notes
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts, common_topic
 from dkronpy.features.alerts.messages.faults import fault_section, fault_title, is_resolved
 from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, write_headline
-from dkronpy.features.alerts.messages.message import (
-    MAX_SUBJECT_CHARS,
-    AlertMessage,
-    MessageLink,
-    MessageSection,
-    Tone,
-    as_text,
-    pluralize,
-)
+from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, MessageSection, Tone, pluralize
 from dkronpy.features.alerts.messages.summaries import summary_sections, summary_title
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_FAILURES, LONG_OUTAGE_NS
 from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS
@@ -43,14 +37,14 @@ def write_message(facts: MessageFacts) -> AlertMessage:
     only = facts.only_subject
     if only is None:
         parts = [*summary_sections(facts)]
-    elif only.subject.outage.concerns_job:
+    elif only.outage.concerns_job:
         parts = [*job_sections(facts, only)]
     else:
         parts = [fault_section(facts, only)]
-    if facts.public_url and (only is None or not only.subject.outage.concerns_job):
+    if facts.public_url and (only is None or not only.outage.concerns_job):
         parts.append(MessageSection(links=(MessageLink("Dashboard", job_url(facts, None)),)))
     good = all(
-        write_headline(facts, job).condition.is_good if job.subject.outage.concerns_job else is_resolved(job)
+        write_headline(facts, job).condition.is_good if job.outage.concerns_job else is_resolved(job)
         for job in facts.subjects
     )
     return AlertMessage(write_title(facts), Tone.GOOD if good else Tone.BAD, tuple(parts), tuple(_write_notes(facts)))
@@ -61,21 +55,18 @@ def write_title(facts: MessageFacts) -> str:
     marks = _title_prefix(facts)
     if only is None:
         full = marks + summary_title(facts, brief=False)
-        return full if len(full) <= MAX_SUBJECT_CHARS else marks + summary_title(facts, brief=True)
-    of_job = only.subject.outage.concerns_job
+        return full if len(full) <= message.MAX_SUBJECT_CHARS else marks + summary_title(facts, brief=True)
+    of_job = only.outage.concerns_job
     return marks + (write_headline(facts, only).format_for(only.subject.name) if of_job else fault_title(only))
 
 
 def _title_prefix(facts: MessageFacts) -> str:
     """Return the prefix of the title, such as `Urgent: `."""
-    unacknowledged = [
-        facts.occasion(job) is NotificationReason.ESCALATED and job.acknowledged_by is None
-        for job in facts.subjects
-        if job.is_broken
-    ]
+    broken = [job for job in facts.subjects if job.is_broken]
+    is_escalation = {facts.occasion(job) for job in broken} == {NotificationReason.ESCALATED}
     marks = {
         "urgent": any(job.is_urgent for job in facts.subjects),
-        "not taken": len(unacknowledged) > 0 and all(unacknowledged),
+        "not taken": is_escalation and all(job.acknowledged_by is None for job in broken),
         "digest": facts.notification.digest,
     }
     prefix = ", ".join(mark for mark, applies in marks.items() if applies)
@@ -96,9 +87,7 @@ def _write_notes(facts: MessageFacts) -> Iterator[str]:
         else:
             yield f"This message has waited since {made}, to collect further news."
     if notification.last:
-        owners = {
-            job.subject.owner for job in facts.subjects if job.subject.outage.concerns_job and not job.subject.urgent
-        }
+        owners = {job.subject.owner for job in facts.subjects if job.outage.concerns_job and not job.subject.urgent}
         whose = "one of these owners" if len(owners) > 1 else "".join(owners) or (notification.team and "this team")
         yield (
             f"This channel has reached its limit of messages an hour{whose and f' for the jobs of {whose}'}. "
@@ -115,39 +104,35 @@ def _fallback_notes(facts: MessageFacts) -> Iterator[str]:
         names.setdefault((subject.instead_of, subject.undelivered), []).append(subject.name)
     for (channel, why), about in [*names.items()][:_MAX_FALLBACK_NOTES]:
         receiver = "the owner" if channel == OWNER_CHANNEL else channel
-        yield f"{join_names_with_verb(about, 'is', 'are')} reported here because {receiver} could not be told: {why.rstrip('.')}."
+        jobs_are = join_names_with_verb(about, "is", "are")
+        yield f"{jobs_are} reported here because {receiver} could not be told: {why.rstrip('.')}."
     if len(names) > _MAX_FALLBACK_NOTES:
         yield f"{pluralize(len(names) - _MAX_FALLBACK_NOTES, 'more receiver')} could not be told either."
 
 
 def _suppression_notes(facts: MessageFacts) -> Iterator[str]:
     """Yield notes about messages that will be delayed or left out, so that nobody mistakes their absence for health."""
-    flapping = [
-        job.subject.name for job in facts.subjects if write_headline(facts, job).condition is JobCondition.FLAPPING
-    ]
+    flapping = [job for job in facts.subjects if write_headline(facts, job).condition is JobCondition.FLAPPING]
     broken = [job for job in facts.subjects if job.is_broken and job.subject.flapping is None]
     if flapping:
+        jobs_are = join_names_with_verb([job.subject.name for job in flapping], "is", "are")
         yield (
-            f"While {join_names_with_verb(flapping, 'is', 'are')} unreliable, single failures give no message. The next one comes "
-            f"when a job fails {LONG_OUTAGE_FAILURES} times in a row or for {format_span(LONG_OUTAGE_NS)}, when it has not failed for "
+            f"While {jobs_are} unreliable, single failures give no message. The next one comes when a job fails "
+            f"{LONG_OUTAGE_FAILURES} times in a row or for {format_span(LONG_OUTAGE_NS)}, when it has not failed for "
             f"{format_span(FLAPPING_WINDOW_NS)}, or as a reminder."
         )
-    if relapsed := [job.subject.name for job in broken if job.subject.outage.relapse]:
-        yield (
-            f"{join_names_with_verb(relapsed, 'has', 'have')} broken again soon after a recovery, so the next recovery is only told "
-            f"once it has lasted {format_span(MESSAGE_SPACING_NS)}."
-        )
-    if any(job.subject.outage.cause or job.presence in (NodePresence.AWAY, NodePresence.DRAINED) for job in broken):
-        yield (
-            f"Further jobs that fail for the same reason are collected for up to {format_span(MESSAGE_SPACING_NS)}, "
-            "unless they are urgent."
-        )
+    spacing = format_span(MESSAGE_SPACING_NS)
+    if relapsed := [job.subject.name for job in broken if job.outage.relapse]:
+        cause = f"{join_names_with_verb(relapsed, 'has', 'have')} broken again soon after a recovery"
+        yield f"{cause}, so the next recovery is only told once it has lasted {spacing}."
+    if any(job.outage.cause or job.presence in (NodePresence.AWAY, NodePresence.DRAINED) for job in broken):
+        yield f"Further jobs that fail for the same reason are collected for up to {spacing}, unless they are urgent."
 
 
 # ---- A notification as JSON, for programs. Receivers rely on the names: fields may be added, but not removed.
 
 
-def build_payload(id: str, facts: MessageFacts, message: AlertMessage) -> dict[str, Any]:
+def build_payload(id: str, facts: MessageFacts, alert: AlertMessage) -> dict[str, Any]:
     """Return the notification as JSON data. Times are RFC 3339 in UTC, or None."""
     notification = facts.notification
     only = facts.only_subject
@@ -156,8 +141,8 @@ def build_payload(id: str, facts: MessageFacts, message: AlertMessage) -> dict[s
         "event": _event_name(facts),
         "topic": common_topic(notification) or id,
         "channel": notification.channel,
-        "title": message.title,
-        "text": as_text(message),
+        "title": alert.title,
+        "text": message.as_text(alert),
         "url": job_url(facts, only),
         "job": "" if only is None else only.subject.name,
         "jobs": [_job_json(facts, job) for job in facts.subjects],
@@ -179,14 +164,14 @@ def _event_name(facts: MessageFacts) -> str:
 
 def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
     subject = job.subject
-    outage = job.subject.outage
-    definition = job.job
+    outage = job.outage
+    definition = job.job or Job(subject.name)  # an alarm or a deleted job gets empty values
     return {
         "name": subject.name,
-        "displayname": "" if definition is None else definition.displayname,
-        "owner": "" if definition is None else definition.owner,
-        "owner_email": "" if definition is None else definition.owner_email,
-        "notes": "" if definition is None else summarize_notes(definition),
+        "displayname": definition.displayname,
+        "owner": definition.owner,
+        "owner_email": definition.owner_email,
+        "notes": summarize_notes(definition),
         "occasion": facts.occasion(job),
         "by": subject.by,
         "urgent": subject.urgent,
@@ -221,11 +206,8 @@ def _flapping_json(flapping: Flapping) -> dict[str, Any]:
 
 
 def _trend_json(trend: DurationTrend) -> dict[str, Any]:
-    return {
-        "since": format_rfc3339(trend.since),
-        "first_seconds": trend.first / SECOND,
-        "last_seconds": trend.last / SECOND,
-    }
+    since = format_rfc3339(trend.since)
+    return {"since": since, "first_seconds": trend.first / SECOND, "last_seconds": trend.last / SECOND}
 
 
 def _execution_json(execution: Execution) -> dict[str, Any]:

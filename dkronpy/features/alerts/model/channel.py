@@ -19,16 +19,9 @@ from dkronpy.core.options.processors import NOTIFIERS, Problems
 from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, GroupName, List, MapKey, Text, TextMap, Value, ValueMap
 from dkronpy.core.values.units import TimeNs
+from dkronpy.features.alerts.model import channel_services
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
-from dkronpy.features.alerts.model.channel_services import (
-    MAX_URL_CHARS,
-    EventsIntegration,
-    Integration,
-    JiraIntegration,
-    Ntfy,
-    ServiceUrl,
-    validate_http_url,
-)
+from dkronpy.features.alerts.model.channel_services import MAX_URL_CHARS, ServiceUrl, validate_http_url
 
 MAX_RULES: Final = 50
 MAX_RECEIVERS: Final = 50
@@ -105,27 +98,26 @@ class Encryption(StrEnum):
     NONE = "none"
 
 
+_MailAddress = Annotated[Text, AfterValidator(_check_address)]
+
+
 class Mail(Document, frozen=True, gc=False, omit_defaults=True):
     """The settings of a mail channel. Without a `host`, the agent's `mail-…` settings provide the mail server and the
     login. That login is never sent to another host."""
 
-    to: Annotated[
-        List[Annotated[Text, AfterValidator(_check_address)]],
-        Field(max_length=MAX_RECEIVERS),
-        AfterValidator(_check_not_empty),
-    ]
+    to: Annotated[List[_MailAddress], Field(max_length=MAX_RECEIVERS), AfterValidator(_check_not_empty)]
     """The receivers' addresses."""
     host: Annotated[Text, AfterValidator(_check_host)] = ""
-    """The mail server. Empty: that of the servers' settings."""
+    """The mail server. If empty, the servers' `mail-host` setting applies."""
     port: Annotated[int, Field(ge=0, le=65535)] = 0
-    """0: the usual port for the encryption."""
+    """The mail server's port. 0 means the usual port for the encryption."""
     encryption: Annotated[Encryption, CHOICE] = Encryption.AUTO
     """`auto` is STARTTLS if the server offers it, and TLS on port 465."""
     username: Annotated[Text, AfterValidator(_check_line)] = ""
     password: Text = ""
     """Secret."""
     sender: Annotated[Text, AfterValidator(_check_sender)] = ""
-    """Empty: that of the servers' settings."""
+    """The sender's address. If empty, the servers' `mail-from` setting applies."""
 
     @classmethod
     def expand_shorthand(cls, data: Any) -> Any:
@@ -152,7 +144,7 @@ class Webhook(Document, frozen=True, gc=False, omit_defaults=True):
     headers: Headers = {}
     """Secret."""
     body: Value = ""
-    """A template. Empty: a JSON object with everything that the notification says."""
+    """A template for the body. If empty, the body is a JSON object with everything that the notification says."""
 
     @classmethod
     def expand_shorthand(cls, data: Any) -> Any:
@@ -164,7 +156,7 @@ class RoutingRule(Document, frozen=True, gc=False, omit_defaults=True):
     """Selects the jobs for which every given condition holds."""
 
     jobs: Annotated[List[Text], Field(max_length=100)] = ()
-    """Names. `*` stands for any text."""
+    """Names of jobs. `*` stands for any text."""
     tags: TextMap = {}
     metadata: TextMap = {}
     groups: Annotated[List[GroupName], Field(max_length=100)] = ()
@@ -196,19 +188,19 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     notifier: Text = ""
     """The name of a notifier from a package that all servers have."""
     notifier_config: ValueMap = {}
-    """Its options. Some of them are secret."""
+    """The notifier's options. Some of them are secret."""
     default: bool = False
-    """Whether it is told about every job that neither names channels nor matches a rule, and about the cluster."""
+    """Whether the channel is notified about the cluster, and about jobs that neither name channels nor match a rule."""
     cluster: bool = False
-    """Whether it is told about the cluster, even if it isn't a default channel."""
+    """Whether the channel is notified about the cluster, even if it isn't a default channel."""
     rules: Annotated[List[RoutingRule], Field(max_length=MAX_RULES)] = ()
-    """It is told about the jobs that any of these rules selects."""
+    """The channel is notified about the jobs that any of these rules selects."""
     quiet: Blackouts = ()
     """Times when messages wait, unless they are urgent. They then arrive as one digest."""
     limit: Annotated[int, Field(ge=1, le=10_000)] = 20
-    """The most messages in an hour about the jobs of one owner. Urgent ones and those about the cluster never wait."""
+    """The hourly limit of messages about the jobs of one owner. Urgent messages and cluster alarms are exempt."""
     escalate: Escalation | None = None
-    """Who is told next if nobody takes a failure of a job."""
+    """Who is notified next if nobody acknowledges a job's failure."""
     slack: ServiceUrl = ""
     """The URL of an incoming web hook of Slack. Secret."""
     teams: ServiceUrl = ""
@@ -217,14 +209,14 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     """The URL of an incoming web hook of Mattermost. Secret."""
     discord: ServiceUrl = ""
     """The URL of a web hook of Discord. Secret."""
-    ntfy: Ntfy | None = None
-    pagerduty: EventsIntegration | None = None
-    opsgenie: Integration | None = None
+    ntfy: channel_services.Ntfy | None = None
+    pagerduty: channel_services.EventsIntegration | None = None
+    opsgenie: channel_services.Integration | None = None
     alertmanager: ServiceUrl = ""
     """The URL of Prometheus's Alertmanager. Secret, because it may contain a login."""
     receives: Annotated[Receives, CHOICE] | None = None
-    """`urgent` or `all`: it is told about those jobs and alarms, also if the jobs have other channels."""
-    jsm: JiraIntegration | None = None
+    """The channel is notified about `urgent` or `all` jobs and alarms, even if the jobs have other channels."""
+    jsm: channel_services.JiraIntegration | None = None
 
     def check(self) -> None:
         given = [name for name in CHANNEL_KINDS if getattr(self, name)]

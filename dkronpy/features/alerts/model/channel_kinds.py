@@ -79,22 +79,14 @@ def _notifier_with_options(channel: Mapping[str, Any]) -> str:
 
 
 def _url_kind(name: str, title: str, help: str, *, keeps_incidents: bool = False) -> ChannelKind:
-    """Return a kind that needs only a URL."""
     url = ChannelInput(name, "URL", f"--{name}", "URL", help, "url", secret=True)
     return ChannelKind(title, (url,), _origin, keeps_incidents=keeps_incidents)
 
 
-def _paging_kind(
-    name: str,
-    title: str,
-    label: str,
-    help: str,
-    *,
-    servers: str = "us, eu or a URL",
-    default_server: str = "us",
-    notice: str = "",
-) -> ChannelKind:
-    """Return the kind of a paging service. `servers` is the help text for its server input."""
+def _paging_kind(name: str, title: str, label: str, help: str, *, url: str = "", notice: str = "") -> ChannelKind:
+    """Return the kind of a paging service. `url` is the default server of a service that has no regions."""
+    default_server = url or "us"
+    servers = "a URL" if url else "us, eu or a URL"
     inputs = (
         ChannelInput(f"{name}.key", label, f"--{name}", "KEY", help, secret=True),
         ChannelInput(f"{name}.server", "Server", f"--{name}-server", "SERVER", servers, default=default_server),
@@ -144,8 +136,7 @@ CHANNEL_KINDS: Final[Mapping[str, ChannelKind]] = {
     ),
     "pagerduty": _paging_kind("pagerduty", "PagerDuty", "Integration key", "an Events API v2 integration of PagerDuty"),
     "jsm": _paging_kind(
-        "jsm", "Jira Service Management", "API key", "an API integration of Jira Service Management",
-        servers="a URL", default_server=JSM_SERVER_URL,
+        "jsm", "Jira Service Management", "API key", "an API integration of Jira Service Management", url=JSM_SERVER_URL
     ),
     "opsgenie": _paging_kind(
         "opsgenie", "Opsgenie", "API key", "an API integration of Opsgenie",

@@ -1,5 +1,4 @@
-"""Separates a channel's secrets from its public fields, so that the store can encrypt them and the API can hide
-them."""
+"""Separates a channel's secrets from its public fields, so that they can be encrypted and hidden from API users."""
 
 from __future__ import annotations
 
@@ -35,9 +34,8 @@ def split_secrets(channel: Channel) -> tuple[Channel, ChannelSecrets]:
             secrets[input.path] = secret
             public = _replace_at(public, input.path, channel.target if input.path in _TARGET_FIELDS else type(secret)())
     options = {name: text for name, text in channel.notifier_config.items() if not _is_secret(channel.notifier, name)}
-    secrets |= {
-        _OPTION_PREFIX + name: text for name, text in channel.notifier_config.items() if text and name not in options
-    }
+    secret_options = {name: text for name, text in channel.notifier_config.items() if text and name not in options}
+    secrets |= {_OPTION_PREFIX + name: text for name, text in secret_options.items()}
     return msgspec.structs.replace(public, notifier_config=options), secrets
 
 
@@ -56,9 +54,7 @@ def _is_secret(notifier: str, option: str) -> bool:
 
 def join_secrets(public: Channel, secrets: ChannelSecrets) -> Channel:
     """Undo `split_secrets`."""
-    options = {
-        field.removeprefix(_OPTION_PREFIX): text for field, text in secrets.items() if field.startswith(_OPTION_PREFIX)
-    }
+    options = {key.removeprefix(_OPTION_PREFIX): secrets[key] for key in secrets if key.startswith(_OPTION_PREFIX)}
     channel = msgspec.structs.replace(public, notifier_config={**public.notifier_config, **options})
     for field in secrets.keys() & SECRET_FIELDS:
         channel = _replace_at(channel, field, secrets[field])

@@ -92,7 +92,7 @@ class Integration(Document, frozen=True, gc=False, omit_defaults=True):
     key: Annotated[Text, AfterValidator(_check_api_key)]
     """Secret."""
     server: Annotated[Text, AfterValidator(_check_server)] = ""
-    """`us`, `eu` or a URL. Empty: `us`."""
+    """The region (`us` or `eu`) or a URL. The default is `us`."""
 
     @classmethod
     def expand_shorthand(cls, data: Any) -> Any:
@@ -111,4 +111,4 @@ class JiraIntegration(Integration, frozen=True, gc=False, omit_defaults=True):
     """An integration of the type API in Jira Service Management."""
 
     server: Annotated[Text, AfterValidator(_check_public_url)] = ""
-    """A URL. Empty: Atlassian's, which is the same for all regions."""
+    """A URL. The default is Atlassian's URL, which is the same for all regions."""

@@ -52,9 +52,8 @@ def find_multiplied_jobs(jobs: Sequence[Job], nodes: Sequence[Member]) -> list[s
 
 
 def _eligible_nodes(job: Job, nodes: Iterable[Member]) -> list[Member]:
-    executor = job.executor
-    config = job.executor_config
-    return [node for node in nodes if node.is_alive and node.can_run(executor) and not node.refusal(executor, config)]
+    capable = (node for node in nodes if node.is_alive and node.can_run(job.executor))
+    return [node for node in capable if not node.refusal(job.executor, job.executor_config)]
 
 
 def explain_untaggable(job: Job, nodes: Sequence[Member]) -> str:

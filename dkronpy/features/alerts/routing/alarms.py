@@ -1,9 +1,7 @@
-"""Decides which channels are notified of alarms (faults of the cluster). `batch.py` calls this for each batch of
-notifications."""
+"""Decides which channels are notified of alarms (faults of the cluster) in each batch of notifications."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
 from msgspec.structs import replace
@@ -22,43 +20,40 @@ URGENT_ALARMS: Final = ("fires", "scheduling")
 REBOOT_GRACE_NS: Final = 10 * MINUTE
 """How long a node may be gone before its alarm is sent. Notifications about the affected jobs don't wait for this."""
 
-_NotificationTimes = dict[tuple[str, str, TimeNs, TimeNs], TimeNs]
-"""Maps (channel, alarm name, alarm start, alarm end or 0) to the creation time of the newest notification."""
-
 
 def evaluate_alarms(alerts: AlertState, batch: NotificationBatch) -> list[TimeNs]:
     """Add new and ended alarms and daily reminders to the batch. Return the times at which to evaluate them again."""
-    scheduler = alerts.scheduler
     pending = alerts.pending
-    reported: _NotificationTimes = {
+    now = alerts.scheduler.now
+    # This maps (channel, alarm name, alarm start, alarm end or 0) to the creation time of the newest notification.
+    reported = {
         (notification.channel, subject.name, subject.outage.since, subject.outage.ended): notification.made
         for notification in (alerts.outbox.notifications.values() if pending.alarms else ())
         for subject in notification.subjects
         if subject.outage.problem is OutageKind.FAULT
     }
-    times: list[int] = []
+    times: list[TimeNs] = []
     for name, alarm in list(pending.alarms.items()):
-        outage = Outage(
-            OutageKind.FAULT,
-            alarm.since,
-            scheduler.now,
-            node=alarm.node,
-            detail=alarm.text,
-            ended=alarm.ended,
-            title=alarm.title,
-        )
-        subject = NotificationSubject(name, outage, urgent=name in URGENT_ALARMS)
-        candidates = cluster_recipients(alerts.outbox.channels, urgent=subject.urgent)
-        # The alarm that a channel fails can't be delivered through that channel.
-        channels = [channel for channel in candidates if name != f"channel/{channel}"]
         if alarm.ended:
-            _notify_alarm_end(alerts, batch, subject, channels, reported)
             del pending.alarms[name]
             pending.to_delete.append(("alarms", name))
-        elif (not_before := _delayed_until(scheduler, alarm)) > scheduler.now:
+        elif (not_before := _delayed_until(alerts.scheduler, alarm)) > now:
             times.append(not_before)
-        else:
-            times += _notify_open_alarm(alerts, batch, subject, channels, reported)
+            continue
+        outage = Outage(
+            OutageKind.FAULT, alarm.since, now, node=alarm.node, detail=alarm.text, ended=alarm.ended, title=alarm.title
+        )
+        subject = NotificationSubject(name, outage, urgent=name in URGENT_ALARMS)
+        for channel in cluster_recipients(alerts.outbox.channels, urgent=subject.urgent):
+            if name == f"channel/{channel}":
+                continue  # the alarm that a channel fails can't be delivered through that channel
+            notified_at = reported.get((channel, name, alarm.since, 0), 0)
+            if not alarm.ended:
+                times.append(_notify_open_alarm(alerts, batch, subject, channel, notified_at))
+            elif (channel, name, alarm.since, alarm.ended) in reported:
+                continue  # the previous leader has already created this notification
+            elif _should_notify_end(alerts, subject, channel, was_notified=notified_at > 0):
+                batch.subjects[channel, ""].append(subject)
     return times
 
 
@@ -71,46 +66,22 @@ def _delayed_until(scheduler: SchedulerState, alarm: Alarm) -> TimeNs:
 
 
 def _notify_open_alarm(
-    alerts: AlertState,
-    batch: NotificationBatch,
-    subject: NotificationSubject,
-    channels: list[str],
-    reported: _NotificationTimes,
-) -> Iterator[TimeNs]:
-    """Notify the channels that have had no message about the alarm for a day. Yield when to evaluate it again."""
-    pending = alerts.pending
+    alerts: AlertState, batch: NotificationBatch, subject: NotificationSubject, channel: str, notified_at: TimeNs
+) -> TimeNs:
+    """Notify the channel if it has had no message about the alarm for a day. Return when to evaluate that again."""
     now = alerts.scheduler.now
-    outage = subject.outage
-    for channel in channels:
-        notified_at = reported.get((channel, subject.name, outage.since, 0), 0)
-        if (silence := pending.find_silence(subject, channel, now)) is not None:
-            yield silent_until(silence, now) or now + DAY
-        elif notified_at + DAY > now:
-            yield notified_at + DAY
-        else:
-            occasion = NotificationReason.REMINDER if notified_at else NotificationReason.NEWS
-            batch.subjects.setdefault((channel, ""), []).append(replace(subject, occasion=occasion))
-            yield now + DAY
+    if (silence := alerts.pending.find_silence(subject, channel, now)) is not None:
+        return silent_until(silence, now) or now + DAY
+    if notified_at + DAY > now:
+        return notified_at + DAY
+    occasion = NotificationReason.REMINDER if notified_at else NotificationReason.NEWS
+    batch.subjects[channel, ""].append(replace(subject, occasion=occasion))
+    return now + DAY
 
 
-def _notify_alarm_end(
-    alerts: AlertState,
-    batch: NotificationBatch,
-    subject: NotificationSubject,
-    channels: list[str],
-    reported: _NotificationTimes,
-) -> None:
-    """Notify channels of an alarm's end. A node's return only goes to the channels that knew of its absence."""
-    outage = subject.outage
-    for channel in channels:
-        was_notified = (channel, subject.name, outage.since, 0) in reported
-        if (channel, subject.name, outage.since, outage.ended) in reported:
-            continue  # the previous leader has already created this notification
-        if alerts.outbox.channel(channel).keeps_incidents:
-            # The notification that opened the incident may have been pruned, and closing twice does no harm.
-            should_notify = True
-        else:
-            silence = alerts.pending.find_silence(subject, channel, alerts.scheduler.now)
-            should_notify = silence is None and (was_notified or not outage.node)
-        if should_notify:
-            batch.subjects.setdefault((channel, ""), []).append(subject)
+def _should_notify_end(alerts: AlertState, subject: NotificationSubject, channel: str, *, was_notified: bool) -> bool:
+    """Return whether a channel learns of an alarm's end. A node's return is only reported if its absence was."""
+    if alerts.outbox.channel(channel).keeps_incidents:
+        return True  # the notification that opened the incident may have been pruned, and closing twice does no harm
+    silence = alerts.pending.find_silence(subject, channel, alerts.scheduler.now)
+    return silence is None and (was_notified or not subject.outage.node)

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.routing.alarms import evaluate_alarms
 from dkronpy.features.alerts.routing.blocked import descendants_of_broken
 from dkronpy.features.alerts.routing.evaluation import JobEvaluation
@@ -70,13 +69,11 @@ def _evaluate_job(alerts: AlertState, step: Step, batch: NotificationBatch, name
         (jobs.add if belongs else jobs.discard)(name)
     if name in pending.awaiting_success:
         for id, silence in list(pending.silences.items()):
-            if silence.until_success and silence.job == name and (job is None or _is_silence_over(silence, evaluation)):
+            # An acknowledgement (`taken`) needs no success to end: disabling the job ends it too.
+            has_succeeded = (evaluation.state.last_success or 0) > silence.since
+            is_settled = job is None or (not evaluation.is_unhealthy and (silence.taken or has_succeeded))
+            if silence.until_success and silence.job == name and is_settled:
                 _end_silence(alerts, id)
-
-
-def _is_silence_over(silence: Silence, evaluation: JobEvaluation) -> bool:
-    """Return whether an `until_success` silence is over. An acknowledgement also ends if the job is disabled."""
-    return not evaluation.is_unhealthy and (silence.taken or (evaluation.state.last_success or 0) > silence.since)
 
 
 def _end_silence(alerts: AlertState, id: str) -> None:
@@ -94,12 +91,12 @@ def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> None:
     for receiver, subjects in batch.subjects.items():
         alerts.outbox.add(receiver, subjects, now)
     alerts.outbox.prune(now)
-    pending.batch, pending.last_batch_id = None, batch.id
+    pending.batch = None
+    pending.last_batch_id = batch.id
 
 
 def _write_batch(alerts: AlertState, step: Step) -> None:
     """Write the notifications. After the last one, complete the batch and delete the ended alarms and silences."""
-    scheduler = alerts.scheduler
     pending = alerts.pending
     outbox = alerts.outbox
     while outbox.unwritten and step.has_room(1):
@@ -108,7 +105,7 @@ def _write_batch(alerts: AlertState, step: Step) -> None:
         step.put("notifications", id, outbox.notifications.get(id))
     if outbox.unwritten or pending.batch is not None:
         return
-    if scheduler.cursor.notified != pending.last_batch_id:
-        step.cursor = scheduler.cursor = replace(scheduler.cursor, notified=pending.last_batch_id)
+    if alerts.scheduler.cursor.notified != pending.last_batch_id:
+        step.cursor = alerts.scheduler.cursor = replace(alerts.scheduler.cursor, notified=pending.last_batch_id)
     while pending.to_delete and step.has_room(1):
         step.handled_requests.add(pending.to_delete.pop())

@@ -33,11 +33,8 @@ _PROBLEM_PHRASES: Final = {
 def descendants_of_broken(scheduler: SchedulerState, names: Iterable[str]) -> list[str]:
     """Return the descendants of the broken jobs among `names`."""
     found: dict[str, None] = {}
-    parents = [
-        name
-        for name in names
-        if name in scheduler.dependents and blocking_problem(scheduler.state(name), include_slow=True)
-    ]
+    with_dependents = (name for name in names if name in scheduler.dependents)
+    parents = [name for name in with_dependents if blocking_problem(scheduler.state(name), include_slow=True)]
     # The list grows during the loop, which makes this a breadth-first search.
     for parent in parents:
         children = sorted(child for child in scheduler.dependents.get(parent, ()) if child not in found)
@@ -48,29 +45,25 @@ def descendants_of_broken(scheduler: SchedulerState, names: Iterable[str]) -> li
 
 def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
     """Return the job's state, with an outage if the job is blocked. `due` is the id of the notification batch."""
-    scheduler = alerts.scheduler
-    state = scheduler.state(job.name)
+    now = alerts.scheduler.now
+    state = alerts.scheduler.state(job.name)
+    if not job.parents:
+        return state
     old = state.outage if is_covered(state.outage, OutageKind.MISSED) else None
     # An outage of the job's own scheduled runs takes precedence once it is worth a notification.
-    if not job.parents or (
-        old is not None and not old.blocked_by and not old.by_hand and meets_threshold(job, old, scheduler.now)
-    ):
+    if old is not None and not (old.blocked_by or old.by_hand) and meets_threshold(job, old, now):
         return state
     blockages = [
         _blocked_outage(name, cause, state, due)
         for name in sorted(_find_blockers(alerts, job))
-        if (cause := scheduler.state(name).outage) is not None and cause.noticed >= state.status_group
+        if (cause := alerts.scheduler.state(name).outage) is not None and cause.noticed >= state.status_group
     ]
     if not blockages:
         return state
-    new = max(blockages, key=lambda one: (meets_threshold(job, one, scheduler.now), not one.by_hand, one.count))
-    if (
-        old is None
-        and is_awaiting_notification(alerts, job, state.outage)
-        and not meets_threshold(job, new, scheduler.now)
-    ):
+    new = max(blockages, key=lambda one: (meets_threshold(job, one, now), not one.by_hand, one.count))
+    if old is None and not meets_threshold(job, new, now) and is_awaiting_notification(alerts, job, state.outage):
         # Replacing the previous outage now would lose its notification, so leave the new one to the next batch.
-        alerts.pending.add((job.name,), scheduler.now)
+        alerts.pending.add((job.name,), now)
         return state
     if old is None:
         new = mark_relapse(alerts, job.name, state.outage, new)
@@ -103,13 +96,9 @@ def _find_blockers(alerts: AlertState, job: Job) -> Iterable[str]:
     messages already reach all of the job's receivers."""
     urgent = job.notify.level is Urgency.URGENT
     names = find_broken_ancestors(
-        job,
-        alerts.scheduler.known_job,
-        lambda name: blocking_problem(alerts.scheduler.state(name), include_slow=urgent),
+        job, alerts.scheduler.known_job, lambda one: blocking_problem(alerts.scheduler.state(one), include_slow=urgent)
     )
-    return [
-        name for name in names if urgent or not _failure_receivers(alerts, job.name) <= _failure_receivers(alerts, name)
-    ]
+    return [one for one in names if urgent or _failure_receivers(alerts, job.name) - _failure_receivers(alerts, one)]
 
 
 def _failure_receivers(alerts: AlertState, name: str) -> set[RecipientKey]:

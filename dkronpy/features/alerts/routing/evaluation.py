@@ -20,15 +20,11 @@ from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.routing.blocked import with_blocked_outage
+from dkronpy.features.alerts.state import recipients
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_NS, is_flap, update_flapping
 from dkronpy.features.alerts.state.pending import NotificationBatch
-from dkronpy.features.alerts.state.recipients import (
-    find_invalid_channels,
-    job_recipients,
-    receiver_of,
-    resolve_channels,
-)
+from dkronpy.features.alerts.state.recipients import job_recipients, receiver_of
 from dkronpy.features.alerts.state.silences import quiet_until, silent_until
 from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS, meets_threshold, next_morning
 
@@ -39,7 +35,9 @@ class JobEvaluation:
     """One evaluation of one job. `run` adds the messages to the batch, and sets `state` to the job's new state."""
 
     def __init__(self, alerts: AlertState, batch: NotificationBatch, job: Job) -> None:
-        self._scheduler, self._pending, self._outbox = alerts.scheduler, alerts.pending, alerts.outbox
+        self._scheduler = alerts.scheduler
+        self._pending = alerts.pending
+        self._outbox = alerts.outbox
         self._now = alerts.scheduler.now
         self._batch = batch
         self._job = job
@@ -58,11 +56,10 @@ class JobEvaluation:
             old = self._log.get(entry.receiver)
             if self._is_entry_valid(entry.receiver) and (old is None or old.about != entry.about):
                 self._log[entry.receiver] = entry
-        outage = self.state.outage
-        if outage is None:
+        if self.state.outage is None:
             self._close_incidents()
         else:
-            self._evaluate_outage(outage)
+            self._evaluate_outage(self.state.outage)
         trend = self._notify_trend(known.trend)
         new = NotificationLog(tuple(self._log.values()), trend)
         stored_log = self.state.told
@@ -83,18 +80,16 @@ class JobEvaluation:
 
     def _load_log(self) -> NotificationLog:
         """Return the notification log. Releases up to 0.2.0 store none, but always notify all recipients."""
-        stored_log = self.state.told
         outage = self.state.outage
         notified = self._pending.last_batch_id
-        if stored_log is not None:
-            return stored_log.log_at(notified)
+        if self.state.told is not None:
+            return self.state.told.log_at(notified)
         if outage is None or outage.due > notified or (outage.ended and outage.recovery_due <= notified):
             return NotificationLog()
         every = self._job.notify.every
         last_sent = notified - (notified - outage.due) % every if every else outage.due
-        return NotificationLog(
-            tuple(NotifiedRecipient(receiver, outage.due, last_sent, outage.due) for receiver in self._recipients())
-        )
+        entries = (NotifiedRecipient(receiver, outage.due, last_sent, outage.due) for receiver in self._recipients())
+        return NotificationLog(tuple(entries))
 
     def _unplanned_entries(self) -> Iterator[NotifiedRecipient]:
         """Yield log entries for messages that no evaluation has planned."""
@@ -118,12 +113,7 @@ class JobEvaluation:
                 self._log[receiver] = replace(entry, about=outage.due)
         is_notifiable = meets_threshold(self._job, outage, self._now)
         flapping = update_flapping(self.state.flapping, outage, self._now) if is_notifiable else self.state.flapping
-        if (
-            flapping is not None
-            and flapping.is_active
-            and outage.ended
-            and self._has_reached(flapping.failed + FLAPPING_WINDOW_NS)
-        ):
+        if flapping and flapping.is_active and outage.ended and self._has_reached(flapping.failed + FLAPPING_WINDOW_NS):
             flapping = replace(flapping, ended=outage.ended)
         self.state = replace(self.state, flapping=flapping)
         self.watched = not outage.ended and self._job.name in self._scheduler.dependents
@@ -134,11 +124,8 @@ class JobEvaluation:
             if not outage.relapse or outage.by_hand or self._has_reached(outage.ended + MESSAGE_SPACING_NS):
                 self._notify_recovery(outage, flapping)
             # The outage began and ended between two batches.
-            if (
-                is_notifiable
-                and self._pending.last_batch_id < outage.due <= self._batch.id
-                and self._is_subscribed(outage)
-            ):
+            is_new = self._pending.last_batch_id < outage.due <= self._batch.id
+            if is_notifiable and is_new and self._is_subscribed(outage):
                 self._notify_once(self._make_subject(replace(outage, recovery_due=0)), informed)
         elif is_notifiable:
             self._notify_broken(outage)
@@ -193,16 +180,13 @@ class JobEvaluation:
             recovery = replace(outage, recovery_due=self._batch.id)
             subject = self._make_subject(recovery, None if entry.about else ended_flapping)
             # A paging service always gets the recovery, because its incident would otherwise stay open.
-            if not self._outbox.channel(receiver[0]).keeps_incidents:
-                if self._is_silenced(receiver, subject):
-                    continue
-                if NotifyEvent.RECOVERY not in self._job.notify.on or (
-                    outage.problem is OutageKind.UNUSUAL and entry.about
-                ):
-                    del self._log[receiver]
-                    continue
+            is_pager = self._outbox.channel(receiver[0]).keeps_incidents
+            if not is_pager and self._is_silenced(receiver, subject):
+                continue
             del self._log[receiver]
-            self._add_to_batch(receiver, subject)
+            was_only_unusual = outage.problem is OutageKind.UNUSUAL and entry.about
+            if is_pager or (NotifyEvent.RECOVERY in self._job.notify.on and not was_only_unusual):
+                self._add_to_batch(receiver, subject)
 
     def _close_incidents(self) -> None:
         """Close the incidents of a job that was disabled or deleted."""
@@ -230,8 +214,7 @@ class JobEvaluation:
     # ---- Silences, reminders and escalation.
 
     def _is_silenced(self, receiver: RecipientKey, subject: NotificationSubject) -> bool:
-        """Return whether a silence suppresses the message. If so, plan a follow-up for a receiver that knows of the
-        outage."""
+        """Return whether a silence suppresses the message. If so, plan a follow-up for an already notified receiver."""
         silence = self._pending.find_silence(subject, receiver[0], self._now)
         if silence is None:
             return False
@@ -254,11 +237,10 @@ class JobEvaluation:
     def _needs_reminder(self, entry: NotifiedRecipient, outage: Outage) -> bool:
         """Return whether a reminder is due, and the job has failed again or its overdue run is still unfinished."""
         name = self._job.name
-        scheduler = self._scheduler
         if (due := self._next_reminder(entry)) is None or not self._has_reached(due):
             return False
         self.watched = True
-        open_runs = (*scheduler.runs.in_flight.get(name, ()), *scheduler.queue.by_job.get(name, ()))
+        open_runs = (*self._scheduler.runs.in_flight.get(name, ()), *self._scheduler.queue.by_job.get(name, ()))
         return max(outage.last, outage.noticed) > entry.said or not {outage.group, outage.last}.isdisjoint(open_runs)
 
     def _next_reminder(self, entry: NotifiedRecipient) -> TimeNs | None:
@@ -292,15 +274,14 @@ class JobEvaluation:
                 continue
             for escalation in filter(None, (self._job.notify.escalate, self._outbox.channel(receiver[0]).escalate)):
                 names = escalation.to if self._has_reached(entry.since + escalation.after) else ()
-                for channel in resolve_channels(self._job, names, self._outbox.channels):
+                for channel in recipients.resolve_channels(self._job, names, self._outbox.channels):
                     if (other := receiver_of(self._job, channel)) not in occasions:
                         occasions[other] = NotificationReason.ESCALATED
                         queue.append(other)
 
     def _is_subscribed(self, outage: Outage) -> bool:
-        return (
-            NotifyEvent.UNUSUAL if outage.problem is OutageKind.UNUSUAL else NotifyEvent.FAILURE
-        ) in self._job.notify.on
+        event = NotifyEvent.UNUSUAL if outage.problem is OutageKind.UNUSUAL else NotifyEvent.FAILURE
+        return event in self._job.notify.on
 
     # ---- Adding messages to the batch.
 
@@ -331,17 +312,15 @@ class JobEvaluation:
     def _add_to_batch(self, receiver: RecipientKey, subject: NotificationSubject) -> None:
         notify = self._job.notify
         named = notify.channels if subject.occasion is NotificationReason.ESCALATED else notify.to or ()
-        if self._outbox.channel(receiver[0]).default and (
-            invalid := find_invalid_channels(self._job, named, self._outbox.channels)
-        ):
+        invalid = recipients.find_invalid_channels(self._job, named, self._outbox.channels)
+        if invalid and self._outbox.channel(receiver[0]).default:  # the default channels stand in for invalid ones
             channel, reason = next(iter(invalid.items()))
             subject = replace(subject, instead_of=channel, undelivered=reason)
-        self._batch.subjects.setdefault(receiver, []).append(subject)
+        self._batch.subjects[receiver].append(subject)
 
     def _make_subject(self, outage: Outage, flapping: Flapping | None = None) -> NotificationSubject:
-        job = self._job
         return NotificationSubject(
-            job.name, outage, urgent=self._urgent, owner=job.owner, flapping=flapping, team=self._team
+            self._job.name, outage, urgent=self._urgent, owner=self._job.owner, flapping=flapping, team=self._team
         )
 
     def _recipients(self) -> list[RecipientKey]:

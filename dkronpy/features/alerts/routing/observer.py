@@ -4,8 +4,6 @@ The base class in `core/planner/hooks.py` says when each method is called."""
 
 from __future__ import annotations
 
-from typing import Final
-
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
@@ -23,8 +21,6 @@ from dkronpy.features.alerts.routing.batch import plan_notifications
 from dkronpy.features.alerts.routing.overdue import record_overdue_runs
 from dkronpy.features.alerts.state.alerts import AlertState
 
-_OVERLAP_REASONS: Final = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL})
-
 
 class AlertObserver(PlanObserver):
     def __init__(self, alerts: AlertState) -> None:
@@ -36,11 +32,8 @@ class AlertObserver(PlanObserver):
         # A job that no longer runs has no outage. But on a standby cluster (`hold.active`), all jobs look disabled.
         if not scheduler.hold.active and (job is None or job.disabled or job.shadow):
             state = replace(state, outage=None, flapping=None, overlaps=0)
-        if (
-            state.is_broken_or_flapping
-            or (state.told is not None and state.told.after.heard)
-            or name in pending.awaiting_success
-        ):
+        was_notified = state.told is not None and state.told.after.heard
+        if state.is_broken_or_flapping or was_notified or name in pending.awaiting_success:
             pending.add((name,), scheduler.now)
         if job is not None and job.parents:  # a broken ancestor may block the job, or inherit its urgency
             pending.add(sorted(one for one in pending.watched_jobs if one in scheduler.dependents), scheduler.now)
@@ -48,15 +41,15 @@ class AlertObserver(PlanObserver):
 
     def on_started_late(self, state: JobState, job: Job, fire: TimeNs, group: int) -> JobState:
         detail = f"it started {format_whole_seconds(self.alerts.scheduler.now - fire)} late"
-        return outages.record_problem(self.alerts, state, job.name, OutageKind.LATE, group, since=fire, detail=detail)
+        problem = outages.RunProblem(OutageKind.LATE, group, fire, detail)
+        return outages.record_problem(self.alerts, state, job.name, problem)
 
     def on_skipped(self, state: JobState, job: Job, result: Execution) -> JobState:
         alerts = self.alerts
         if result.reason == Reason.PAUSED:
             return outages.record_pause_skip(alerts, state, job, result)
-        if result.reason in _OVERLAP_REASONS and (
-            alerts.is_urgent(job) or not _is_waiting_for_slot(alerts.scheduler, job, result)
-        ):
+        is_overlap = result.reason in (Reason.OVERLAP, Reason.QUEUE_FULL)
+        if is_overlap and (alerts.is_urgent(job) or not _is_waiting_for_slot(alerts.scheduler, job, result)):
             return outages.record_overlap_skip(alerts, state, job, result)
         return state
 
@@ -76,24 +69,19 @@ class AlertObserver(PlanObserver):
     ) -> JobState:
         alerts = self.alerts
         if not success:
-            killed_by, cause = (None, "") if last is None else (last.killed_by, last.cause)
-            after = outages.record_failed_run(
-                alerts, state, job, run, killed_by=killed_by, cause=cause if newest else ""
-            )
+            killed_by = None if last is None else last.killed_by
+            cause = last.cause if last is not None and newest else ""
+            after = outages.record_failed_run(alerts, state, job, run, killed_by=killed_by, cause=cause)
             return after if newest else outages.reconcile_older_run(alerts, job.name, state, after)
         if state.overlaps:
             state = replace(state, overlaps=0)
         if not newest:
             return state
-        anomaly = (
-            outages.describe_anomaly(job, last.previous_state, last.result)
-            if last is not None and last.result.success
-            else ""
-        )
-        if anomaly and not outages.is_covered(state.outage, OutageKind.LATE):
-            return outages.record_problem(
-                alerts, state, job.name, OutageKind.UNUSUAL, run.group, since=run.ended_at, detail=anomaly
-            )
+        if last is not None and last.result.success:
+            anomaly = outages.describe_anomaly(job, last.previous_state, last.result)
+            if anomaly and not outages.is_covered(state.outage, OutageKind.LATE):
+                problem = outages.RunProblem(OutageKind.UNUSUAL, run.group, run.ended_at, anomaly)
+                return outages.record_problem(alerts, state, job.name, problem)
         return outages.record_success(alerts, state, job.name, by_hand=run.is_user_triggered)
 
     def plan(self, step: Step, now: TimeNs) -> None:

@@ -7,7 +7,7 @@ which a job is scheduled, a `group` is the id of a run, and `by_hand` marks runs
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -23,13 +23,9 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import next_fire
 from dkronpy.core.values.units import SECOND, TimeNs, format_whole_seconds
+from dkronpy.features.alerts.state import patterns
 from dkronpy.features.alerts.state.alerts import AlertState
-from dkronpy.features.alerts.state.patterns import (
-    FLAPPING_WINDOW_NS,
-    LONG_OUTAGE_FAILURES,
-    flapping_problem,
-    update_daily_durations,
-)
+from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_FAILURES, flapping_problem
 from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS, meets_threshold
 
 DISPLACED_RUNS_THRESHOLD: Final = 3
@@ -49,23 +45,23 @@ _PROBLEM_SEVERITY: Final = {
 """During an outage, only a more severe problem causes another notification."""
 
 
-def record_problem(
-    alerts: AlertState,
-    state: JobState,
-    job: str,
-    problem: OutageKind,
-    group: int,
-    *,
-    since: TimeNs,
-    node: str = "",
-    detail: str = "",
-    count: int = 1,
-    where: Sequence[str] = (),
-    cause: str = "",
-    by_hand: bool = False,
-) -> JobState:
-    """Begin or continue the job's outage with a problem of one run, or of `count` fires. `node` is the absent node that
-    caused the problem, and `where` lists the nodes on which the problem happened."""
+class RunProblem(NamedTuple):
+    """A problem of one or more `runs` on the nodes in `where`. `node` is an absent node that caused it."""
+
+    kind: OutageKind
+    group: int
+    since: TimeNs
+    detail: str = ""
+    node: str = ""
+    where: Sequence[str] = ()
+    cause: str = ""
+    by_hand: bool = False
+    runs: int = 1
+
+
+def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunProblem) -> JobState:
+    """Begin or continue the job's outage."""
+    kind, group, since, detail, node, where, cause, by_hand, count = problem
     scheduler = alerts.scheduler
     if is_shadow_job(scheduler, job):
         return state
@@ -76,8 +72,8 @@ def record_problem(
         count += state.overlaps  # the runs that were skipped or replaced just before the outage belong to it
     # An empty name stands for the nodes that are left out.
     where = (*where[:_MAX_NAMED_NODES], "") if len(where) > _MAX_NAMED_NODES else tuple(where or filter(None, [node]))
-    new = Outage(problem, since, pending.due_time(now), group, group, count, node, detail)
-    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=problem in SLOW_OUTAGE_KINDS)
+    new = Outage(kind, since, pending.due_time(now), group, group, count, node, detail)
+    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=kind in SLOW_OUTAGE_KINDS)
     if old is None or (old.ended and not _should_reopen(alerts, job, state, old)):
         outage = mark_relapse(alerts, job, old, new)
         state = replace(state, told=state.told or StagedNotificationLog())
@@ -91,9 +87,8 @@ def record_problem(
     if outage.count >= LONG_OUTAGE_FAILURES and not state.is_flapping:
         state = replace(state, flapping=None)
     elif (flapping := state.flapping) is not None and flapping.problem is flapping_problem(new) and not by_hand:
-        state = replace(
-            state, flapping=replace(flapping, failures=flapping.failures + count, runs=flapping.runs + count)
-        )
+        flapping = replace(flapping, failures=flapping.failures + count, runs=flapping.runs + count)
+        state = replace(state, flapping=flapping)
     return replace(state, outage=outage)
 
 
@@ -103,36 +98,22 @@ def _merge_outage(old: Outage, new: Outage) -> Outage:
     by_hand = old.by_hand and new.by_hand
     overdue = old.overdue or new.overdue
     if _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
-        return replace(
-            new, since=old.since, group=old.group or new.group, count=count, by_hand=by_hand, overdue=overdue
-        )
-    return replace(
-        old,
-        last=new.last,
-        count=count,
-        ended=0,
-        recovery_due=0,
-        noticed=new.noticed,
-        where=new.where,
-        cause=new.cause,
-        overdue=overdue,
-        newest=None if new.problem is old.problem else new.problem,
-    )
+        first_run = old.group or new.group
+        return replace(new, since=old.since, group=first_run, count=count, by_hand=by_hand, overdue=overdue)
+    continued = replace(old, count=count, overdue=overdue, ended=0, recovery_due=0)
+    newest = None if new.problem is old.problem else new.problem
+    return replace(continued, last=new.last, noticed=new.noticed, where=new.where, cause=new.cause, newest=newest)
 
 
 def mark_relapse(alerts: AlertState, job: str, old: Outage | None, new: Outage) -> Outage:
     """Return the outage `new`, marked as a relapse if the previous outage has only just ended."""
-    scheduler = alerts.scheduler
     if old is None or old.by_hand or new.by_hand:
         return new
-    if old.ended + MESSAGE_SPACING_NS <= scheduler.now or not _meets_threshold(scheduler, job, old):
+    if old.ended + MESSAGE_SPACING_NS <= alerts.scheduler.now or not _meets_threshold(alerts.scheduler, job, old):
         return new
     # If the recovery was never sent, receivers still believe that the job is broken, and need no new message.
-    known = (
-        old.relapse
-        and not _is_worse(old, new.problem, new.node)
-        and not alerts.outbox.may_have_notified(job, old.ended)
-    )
+    is_repetition = old.relapse and not _is_worse(old, new.problem, new.node)
+    known = is_repetition and not alerts.outbox.may_have_notified(job, old.ended)
     return replace(new, relapse=True, continues=(old.continues or old.due) if known else 0)
 
 
@@ -141,23 +122,18 @@ def _should_reopen(alerts: AlertState, name: str, state: JobState, ended: Outage
 
     If the job has a threshold (`notify.after`), a success resets the count. The outage is then only reopened if it had
     reached the threshold and still awaits its notification."""
+    if state.is_flapping:
+        return False
     job = alerts.scheduler.known_job(name)
     if job is not None and job.notify.after:
-        return is_awaiting_notification(alerts, job, ended) and not state.is_flapping
-    return (
-        alerts.pending.is_pending(ended)
-        and not state.is_flapping
-        and not alerts.outbox.may_have_notified(name, ended.ended)
-    )
+        return is_awaiting_notification(alerts, job, ended)
+    return alerts.pending.is_pending(ended) and not alerts.outbox.may_have_notified(name, ended.ended)
 
 
 def is_awaiting_notification(alerts: AlertState, job: Job, outage: Outage | None) -> bool:
     """Return whether the outage has reached the job's threshold, but no notification batch has handled it yet."""
-    return (
-        outage is not None
-        and outage.due > alerts.pending.last_batch_id
-        and meets_threshold(job, outage, alerts.scheduler.now)
-    )
+    is_unhandled = outage is not None and outage.due > alerts.pending.last_batch_id
+    return is_unhandled and meets_threshold(job, outage, alerts.scheduler.now)
 
 
 def _meets_threshold(scheduler: SchedulerState, name: str, outage: Outage) -> bool:
@@ -188,15 +164,12 @@ def _is_worse(outage: Outage, problem: OutageKind, node: str) -> bool:
 
 
 def record_success(alerts: AlertState, state: JobState, job: str, *, by_hand: bool = False) -> JobState:
-    """Return the job's state after a run that succeeded."""
     old = state.outage
     pending = alerts.pending
     now = alerts.scheduler.now
     if (flapping := state.flapping) is not None:
-        has_expired = (
-            not flapping.is_active and now > flapping.failed + FLAPPING_WINDOW_NS and job not in pending.open_jobs
-        )
-        state = replace(state, flapping=None if has_expired else replace(flapping, runs=flapping.runs + 1))
+        is_over = not flapping.is_active and now > flapping.failed + FLAPPING_WINDOW_NS and job not in pending.open_jobs
+        state = replace(state, flapping=None if is_over else replace(flapping, runs=flapping.runs + 1))
     if job in pending.awaiting_success:
         pending.add((job,), now)
     if old is None or old.ended or (old.blocked_by and state.status_group < old.noticed):
@@ -215,26 +188,21 @@ def _is_notification_overdue(alerts: AlertState, name: str, state: JobState, out
     """Return whether the outage has lasted for the job's `notify.after`, but nobody was notified. That happens if a
     change of leader delays the notification batch."""
     job = alerts.scheduler.known_job(name)
-    if (
-        job is None
-        or not job.notify.min_outage_duration
-        or state.told is None
-        or not meets_threshold(job, outage, alerts.scheduler.now)
-    ):
+    if job is None or not job.notify.min_outage_duration or state.told is None:
         return False
-    return all(entry.about != outage.due for entry in state.told.log_at(alerts.pending.last_batch_id).heard)
+    notified = state.told.log_at(alerts.pending.last_batch_id).heard
+    return meets_threshold(job, outage, alerts.scheduler.now) and all(entry.about != outage.due for entry in notified)
 
 
 def record_duration(alerts: AlertState, state: JobState, job: str, result: Execution | ExecutionSummary) -> JobState:
     """Return the job's state with the duration of an execution that succeeded."""
-    scheduler = alerts.scheduler
     if result.started is None or result.finished is None:
         return state
-    pace = update_daily_durations(state.pace, result.finished - result.started, scheduler.now)
+    pace = patterns.update_daily_durations(state.pace, result.finished - result.started, alerts.scheduler.now)
     if pace is state.pace:
         return state
-    if pace is not None and pace.noticed == scheduler.now:
-        alerts.pending.add((job,), scheduler.now)
+    if pace is not None and pace.noticed == alerts.scheduler.now:
+        alerts.pending.add((job,), alerts.scheduler.now)
     return replace(state, pace=pace)
 
 
@@ -250,23 +218,14 @@ def record_failed_run(
         if killed_by:
             return state
         if all(execution.attempt == 1 for execution in failed):  # otherwise it has failed, and lost its retry
-            return record_displaced_run(
-                alerts, state, job, failed[0], "replaced", "the next run was due before it had finished"
-            )
+            why = "the next run was due before it had finished"
+            return record_displaced_run(alerts, state, job, failed[0], "replaced", why)
     lost_on = [execution.node for execution in failed if execution.state in (State.LOST, State.MISSED)]
     away = [node for node in lost_on if node not in alerts.scheduler.spools]  # only connected nodes have an entry
-    return record_problem(
-        alerts,
-        state,
-        run.job,
-        OutageKind.FAILED,
-        run.group,
-        since=run.ended_at,
-        node=away[0] if away and len(away) == len(failed) else "",
-        where=[execution.node for execution in failed],
-        cause=cause,
-        by_hand=run.is_user_triggered,
-    )
+    node = away[0] if away and len(away) == len(failed) else ""
+    where = [execution.node for execution in failed]
+    problem = RunProblem(OutageKind.FAILED, run.group, run.ended_at, "", node, where, cause, run.is_user_triggered)
+    return record_problem(alerts, state, run.job, problem)
 
 
 def reconcile_older_run(alerts: AlertState, job: str, before: JobState, after: JobState) -> JobState:
@@ -280,18 +239,11 @@ def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Exe
     """Return the job's state after fires that should have run but did not."""
     lacks_node = result.state is State.MISSED and result.reason == Reason.SUPERSEDED
     lacks_node = lacks_node or result.reason in (Reason.NO_TARGET, Reason.NOT_WANTED)
-    return record_problem(
-        alerts,
-        state,
-        job.name,
-        OutageKind.MISSED,
-        result.group,
-        since=result.group if result.trigger is Trigger.BACKFILL else result.fire,
-        node=find_absent_node(alerts.scheduler, state, job) if lacks_node else "",
-        detail=detail,
-        count=result.count,
-        by_hand=result.trigger in USER_TRIGGERS,
-    )
+    node = find_absent_node(alerts.scheduler, state, job) if lacks_node else ""
+    since = result.group if result.trigger is Trigger.BACKFILL else result.fire
+    by_hand = result.trigger in USER_TRIGGERS
+    problem = RunProblem(OutageKind.MISSED, result.group, since, detail, node, by_hand=by_hand, runs=result.count)
+    return record_problem(alerts, state, job.name, problem)
 
 
 def find_absent_node(scheduler: SchedulerState, state: JobState, job: Job) -> str:
@@ -325,7 +277,13 @@ def record_displaced_run(
 
 def record_overlap_skip(alerts: AlertState, state: JobState, job: Job, result: Execution) -> JobState:
     """Return the job's state after a fire that was skipped because an earlier run is in flight."""
-    return _record_skip(alerts, state, job, result, _describe_oldest_run(alerts.scheduler, job.name) or result.error)
+    oldest_run = min(alerts.scheduler.runs.in_flight.get(job.name, ()), default=0)
+    executions = alerts.scheduler.runs[job.name, oldest_run].executions.values() if oldest_run else ()
+    for execution in executions:
+        if execution.state is State.RUNNING and execution.started:
+            took = format_whole_seconds(alerts.scheduler.now - execution.started)
+            return _record_skip(alerts, state, job, result, f"a run has been going on for {took} on {execution.node}")
+    return _record_skip(alerts, state, job, result, result.error)
 
 
 def record_pause_skip(alerts: AlertState, state: JobState, job: Job, result: Execution) -> JobState:
@@ -349,16 +307,6 @@ def _record_skip(alerts: AlertState, state: JobState, job: Job, result: Executio
 def _is_last_fire(scheduler: SchedulerState, job: Job, result: Execution) -> bool:
     schedule = scheduler.schedule(job) if result.trigger is Trigger.SCHEDULE and job.is_scheduled else None
     return schedule is not None and next_fire(job, schedule, max(result.fire, result.last)) is None
-
-
-def _describe_oldest_run(scheduler: SchedulerState, job: str) -> str:
-    """Say where and for how long the job's oldest run has been running. Return "" if no run is running."""
-    group = min(scheduler.runs.in_flight.get(job, ()), default=0)
-    executions = scheduler.runs[job, group].executions.values() if group else ()
-    for execution in executions:
-        if execution.state is State.RUNNING and execution.started:
-            return f"a run has been going on for {format_whole_seconds(scheduler.now - execution.started)} on {execution.node}"
-    return ""
 
 
 def describe_anomaly(job: Job, before: JobState, result: Execution) -> str:

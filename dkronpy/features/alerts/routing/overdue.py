@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.job_state import JobState, last_finished_execution
+from dkronpy.core.model.job_state import last_finished_execution
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.planner.counters import DURATION_SAMPLE_SIZE
@@ -17,7 +17,8 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import DAY, SECOND, TimeNs, format_duration, format_whole_seconds
-from dkronpy.features.alerts.routing.outages import find_absent_node, is_covered, is_shadow_job, record_problem
+from dkronpy.features.alerts.routing import outages
+from dkronpy.features.alerts.routing.outages import RunProblem, is_covered, is_shadow_job
 from dkronpy.features.alerts.state.alerts import AlertState
 
 CHECK_INTERVAL_NS: Final = 5 * SECOND
@@ -44,33 +45,22 @@ def record_overdue_runs(alerts: AlertState, step: Step, now: TimeNs) -> None:
             if job is None or is_shadow_job(scheduler, job.name) or (paused and execution.state is not State.RUNNING):
                 continue
             state = scheduler.state(job.name)
-            overdue = _find_problem(alerts, job, state, execution, now)
+            overdue = _find_problem(alerts, job, execution, now)
             if overdue is None:
                 continue
+            kind, detail = overdue
             node = "" if execution.reported or execution.node in scheduler.spools else execution.node
-            if _is_recorded(scheduler, job.name, overdue[0], node, by_hand=run.is_user_triggered):
+            if _is_recorded(scheduler, job.name, kind, node, by_hand=run.is_user_triggered):
                 _block_dependents_again(alerts, step, job, execution)
                 continue
             if not step.has_room(1):
                 return
-            problem, detail = overdue
             if execution.reason == Reason.NO_TARGET:
-                node = find_absent_node(scheduler, state, job)
+                node = outages.find_absent_node(scheduler, state, job)
             where = [execution.node] if execution.node else []
             since = run.group if execution.trigger is Trigger.BACKFILL else execution.fire
-            state = record_problem(
-                alerts,
-                state,
-                job.name,
-                problem,
-                run.group,
-                since=since,
-                node=node,
-                detail=detail,
-                where=where,
-                by_hand=run.is_user_triggered,
-            )
-            step.set_state(scheduler.states, job.name, state)
+            problem = RunProblem(kind, run.group, since, detail, node, where, by_hand=run.is_user_triggered)
+            step.set_state(scheduler.states, job.name, outages.record_problem(alerts, state, job.name, problem))
 
 
 def _is_recorded(
@@ -92,7 +82,7 @@ def _block_dependents_again(alerts: AlertState, step: Step, job: Job, execution:
     state = scheduler.state(job.name)
     if job.name not in scheduler.dependents or state.outage is None or not step.has_room(1):
         return
-    if _find_problem(alerts, job, state, execution, state.outage.noticed) is None:
+    if _find_problem(alerts, job, execution, state.outage.noticed) is None:
         step.set_state(scheduler.states, job.name, replace(state, outage=replace(state.outage, noticed=scheduler.now)))
         alerts.pending.add((job.name,), scheduler.now)
 
@@ -109,19 +99,17 @@ def _unfinished_runs(scheduler: SchedulerState) -> Iterator[Run]:
             yield scheduler.runs[name, group]
 
 
-def _find_problem(
-    alerts: AlertState, job: Job, state: JobState, execution: Execution, now: TimeNs
-) -> tuple[OutageKind, str] | None:
+def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeNs) -> tuple[OutageKind, str] | None:
     """Return the problem of an unfinished execution with a description, or None if it is not overdue."""
     if execution.state is State.RUNNING and execution.started is not None:
-        if not _is_too_long(alerts.scheduler, job, state, execution.group, execution.started, now):
+        if not _is_too_long(alerts.scheduler, job, execution.group, execution.started, now):
             return None
-        took = now - execution.started
         usual = f"expected are at most {format_duration(job.expected)}"
         if not job.expected:
-            earlier = f"earlier runs took at most {format_whole_seconds(state.longest)}"
-            usual = earlier if state.longest else "no earlier run has succeeded"
-        return OutageKind.LONG, f"it has been running for {format_whole_seconds(took)}; {usual}"
+            longest = alerts.scheduler.state(job.name).longest
+            earlier = f"earlier runs took at most {format_whole_seconds(longest)}"
+            usual = earlier if longest else "no earlier run has succeeded"
+        return OutageKind.LONG, f"it has been running for {format_whole_seconds(now - execution.started)}; {usual}"
     if execution.trigger not in _AUTOMATIC_TRIGGERS or execution.attempt > 1 or execution.reason == Reason.NO_REPORT:
         return None  # an external run that has not reported (NO_REPORT) has its own deadline
     late = now - execution.fire
@@ -132,24 +120,21 @@ def _find_problem(
     return OutageKind.LATE, f"it should have started {format_whole_seconds(late)} ago{why}"
 
 
-def _is_too_long(
-    scheduler: SchedulerState, job: Job, state: JobState, group: int, started: TimeNs, now: TimeNs
-) -> bool:
+def _is_too_long(scheduler: SchedulerState, job: Job, group: int, started: TimeNs, now: TimeNs) -> bool:
     took = now - started
     if job.expected:
         return took > job.expected
     if job.is_external and took > DAY:
         return False  # by then, an external run counts as lost
+    state = scheduler.state(job.name)
     if state.longest and state.figures.observed >= DURATION_SAMPLE_SIZE:
         return took > max(2 * state.longest, _MIN_DURATION_LIMIT_NS)
-    return took > _DEFAULT_DURATION_LIMIT_NS and _was_due_again(scheduler, job, state, group, started, now)
+    return took > _DEFAULT_DURATION_LIMIT_NS and _was_due_again(scheduler, job, group, started, now)
 
 
-def _was_due_again(
-    scheduler: SchedulerState, job: Job, state: JobState, group: int, started: TimeNs, now: TimeNs
-) -> bool:
+def _was_due_again(scheduler: SchedulerState, job: Job, group: int, started: TimeNs, now: TimeNs) -> bool:
     """Return whether the job was due again since a run began. This exempts services that are started only once."""
-    if state.status_group > group:
+    if scheduler.state(job.name).status_group > group:
         return True
     if job.dependency is not None:
         ends = [last_finished_execution(scheduler.state(name)) for name in job.dependency.names]

@@ -55,8 +55,6 @@ class DeliveryResult(msgspec.Struct, frozen=True):
 
 
 class Outbox:
-    """The channels, and the notifications to them."""
-
     def __init__(
         self, channels: Mapping[str, Channel], notifications: Mapping[str, Notification], changed: Mapping[str, TimeNs]
     ) -> None:
@@ -90,11 +88,8 @@ class Outbox:
     def give_up_deleted(self, now: TimeNs) -> None:
         """Give up what was to be sent to channels that no longer exist."""
         for id, notification in list(self.notifications.items()):
-            if (
-                not notification.ended
-                and notification.channel != OWNER_CHANNEL
-                and notification.channel not in self.channels
-            ):
+            exists = notification.channel == OWNER_CHANNEL or notification.channel in self.channels
+            if not notification.ended and not exists:
                 self._put(id, self._forward(replace(notification, ended=now, error="the channel was deleted"), now))
 
     def may_have_notified(self, job: str, since: TimeNs) -> bool:
@@ -149,9 +144,7 @@ class Outbox:
         for team, team_subjects in by_team.items():
             self._add_for_team(receiver, team, team_subjects, now)
 
-    def _add_for_team(
-        self, receiver: RecipientKey, team: str, subjects: Sequence[NotificationSubject], now: TimeNs
-    ) -> None:
+    def _add_for_team(self, receiver: RecipientKey, team: str, entries: list[NotificationSubject], now: TimeNs) -> None:
         """Group subjects by the time when they may be sent (0 for now). Quiet hours, the channel's hourly limit, and a
         recent message about the same cause can each delay a subject."""
         channel = self.channel(receiver[0])
@@ -160,7 +153,7 @@ class Outbox:
         by_time: dict[TimeNs, list[NotificationSubject]] = {}
         grouped = self._grouping_deadlines(receiver, team, now)
         limited: set[TimeNs] = set()
-        for subject in subjects:
+        for subject in entries:
             times = recent.get(subject.owner, ()) if _is_rate_limited(subject) else ()
             limited_until = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
             at_once = subject.urgent or (channel.keeps_incidents and subject.is_ended_or_acknowledged)
@@ -170,9 +163,8 @@ class Outbox:
         for time, group in by_time.items():
             used = (len(recent.get(subject.owner, ())) for subject in group if _is_rate_limited(subject))
             last = channel.limit > 1 and channel.limit - 1 in used
-            blank = Notification(
-                receiver[0], now, (), receiver[1], last=last, not_before=time, digest=0 < quiet_end == time
-            )
+            digest = 0 < quiet_end == time
+            blank = Notification(receiver[0], now, (), receiver[1], last=last, not_before=time, digest=digest)
             owners = {subject.owner for subject in group if time in limited}
             waiting = self._find_joinable(receiver, team, owners, time, now) if time else None
             self._add_subjects(*(waiting or ("", blank)), group)
@@ -263,8 +255,7 @@ class Outbox:
         if delivery.error and (delivery.rejected or old.attempts):
             new = self._forward(new, now)
         if delivery.error and not delivery.rejected and new.attempts * max_delay < RETRY_PERIOD_NS:
-            # The delay doubles with each attempt. It is derived from the stored count, so it survives a change of
-            # leader.
+            # The delay doubles with each attempt. Deriving it from the stored count lets it survive a change of leader.
             self._put(id, replace(new, not_before=at + min(FIRST_RETRY_DELAY_NS << min(old.attempts, 20), max_delay)))
             return
         self._put(id, replace(new, ended=at))
@@ -302,16 +293,14 @@ class Outbox:
         ]
         names = [name for name in default_channels(self.channels) if name not in (failed.channel, *failed.offered_to)]
         for name in names:
-            new = self._unknown_to(name, subjects, failed.made)
+            new = self._news_for(name, subjects, failed.made)
             self.add((name, ""), new, now)
             self.forwarded_jobs += [subject.name for subject in new]
             if new and failed.more:
                 self._count_unlisted(name, failed)
         return replace(failed, offered_to=(*failed.offered_to, *names))
 
-    def _unknown_to(
-        self, channel: str, subjects: Sequence[NotificationSubject], since: TimeNs
-    ) -> list[NotificationSubject]:
+    def _news_for(self, channel: str, subjects: list[NotificationSubject], since: TimeNs) -> list[NotificationSubject]:
         """Return the subjects that suit a channel, except any that it has received since `since` or is about to."""
         known: dict[tuple[str, bool], int] = {}
         for _, other in self._addressed_to((channel, "")):

@@ -35,26 +35,19 @@ def update_flapping(flapping: Flapping | None, outage: Outage, now: TimeNs) -> F
     if flapping is not None and flapping.newest == outage.since:
         return replace(flapping, failed=outage.noticed, streak=count)
     if flapping is not None and flapping.problem is kind and outage.since < flapping.failed + FLAPPING_WINDOW_NS:
-        longest = max(flapping.longest, flapping.streak)
-        outages = flapping.outages + 1
-        return replace(
-            flapping, outages=outages, longest=longest, newest=outage.since, failed=outage.noticed, streak=count
-        )
-    if is_flapping:
+        flapping = replace(flapping, outages=flapping.outages + 1, longest=max(flapping.longest, flapping.streak))
+    elif is_flapping:
         return flapping
-    return Flapping(
-        outage.since, 1, count, count, problem=kind, newest=outage.since, failed=outage.noticed, streak=count
-    )
+    else:
+        flapping = Flapping(outage.since, failures=count, runs=count, problem=kind)
+    return replace(flapping, newest=outage.since, failed=outage.noticed, streak=count)
 
 
 def is_flap(flapping: Flapping | None, outage: Outage, now: TimeNs) -> bool:
     """Return whether an outage is just another short outage of a flapping job."""
-    return (
-        flapping is not None
-        and flapping.is_active
-        and (flapping.newest, flapping.problem) == (outage.since, flapping_problem(outage))
-        and _is_short(outage, now)
-    )
+    if flapping is None or not flapping.is_active:
+        return False
+    return flapping.newest == outage.since and flapping.problem is flapping_problem(outage) and _is_short(outage, now)
 
 
 def flapping_problem(outage: Outage) -> OutageKind:

@@ -6,6 +6,7 @@ the batch handles the outages whose `due` time is not later than its id."""
 from __future__ import annotations
 
 import heapq
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
@@ -33,9 +34,7 @@ class NotificationBatch:
     """The jobs that remain to be evaluated, in reverse order."""
     last_messages: Mapping[str, LastMessages] = field(default_factory=dict[str, LastMessages])
     """The newest messages about each job when the batch began."""
-    subjects: dict[RecipientKey, list[NotificationSubject]] = field(
-        default_factory=dict[RecipientKey, list[NotificationSubject]]
-    )
+    subjects: dict[RecipientKey, list[NotificationSubject]] = field(default_factory=lambda: defaultdict(list))
 
 
 class PendingAlerts:
@@ -77,11 +76,10 @@ class PendingAlerts:
             self._start_batch_by(now + min(self.batch_delay, _FIRST_BATCH_DELAY_NS))
 
     def _is_open(self, state: JobState) -> bool:
-        outage = state.outage
         log = state.told
         return (
             state.is_broken_or_flapping
-            or (outage is not None and self.is_pending(outage))
+            or (state.outage is not None and self.is_pending(state.outage))
             or (log is not None and (log.round > self.last_batch_id or len(log.after.heard) > 0))
             or (state.pace is not None and state.pace.noticed > (0 if log is None else log.after.trend))
         )
@@ -173,10 +171,9 @@ class PendingAlerts:
 
     def find_silence(self, subject: NotificationSubject, channel: str, now: TimeNs) -> Silence | None:
         """Return a silence that suppresses messages about a job or alarm now, preferably an acknowledgement."""
-        outage = subject.outage
-        if outage.concerns_job:
+        if subject.outage.concerns_job:
             job = subject.name
-            nodes = outage.where
+            nodes = subject.outage.where
         else:
             node = node_of_alarm(subject.name)
             job = ""

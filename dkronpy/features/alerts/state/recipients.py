@@ -16,9 +16,7 @@ def job_recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
     """Return the channels that the job names, or else the channels with a matching rule, or else the default channels.
     Add the channels whose `receives` covers the job. An empty `notify.to` turns all of them off."""
     if job.notify.to is None:
-        matching = [
-            name for name, channel in channels.items() if any(rule_matches(rule, job) for rule in channel.rules)
-        ]
+        matching = [name for name, one in channels.items() if any(rule_matches(rule, job) for rule in one.rules)]
         own = matching or default_channels(channels)
     elif job.notify.to:
         own = resolve_channels(job, job.notify.to, channels)
@@ -31,11 +29,8 @@ def job_recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
 def resolve_channels(job: Job, names: Sequence[str], channels: Mapping[str, Channel]) -> list[str]:
     """Return the valid channels among `names`, plus the default channels if any name is invalid."""
     invalid = find_invalid_channels(job, names, channels)
-    return [
-        *dict.fromkeys(
-            [name for name in names if name not in invalid] + (default_channels(channels) if invalid else [])
-        )
-    ]
+    valid = [name for name in names if name not in invalid]
+    return [*dict.fromkeys(valid + default_channels(channels) if invalid else valid)]
 
 
 def find_invalid_channels(job: Job, names: Iterable[str], channels: Container[str]) -> dict[str, str]:

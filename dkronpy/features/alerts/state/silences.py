@@ -16,8 +16,7 @@ from dkronpy.features.alerts.model.silence import Silence
 
 
 def silent_until(silence: Silence, now: TimeNs) -> TimeNs | None:
-    """Return until when a silence applies without a break; 0 if only a success ends it, and None if it doesn't
-    apply now."""
+    """Return until when a silence applies without a break: 0 if only a success ends it, None if it doesn't apply."""
     if silence.until is not None and silence.until <= now:
         return None
     if not silence.windows:
@@ -57,29 +56,25 @@ def find_active_silence(
     silences: Iterable[Silence], job: str, nodes: Sequence[str], channel: str, now: TimeNs
 ) -> Silence | None:
     """Return a silence that holds back a message about this job, these nodes and this channel now."""
-    return next(
-        (one for one in silences if one.covers(job, nodes, channel) and silent_until(one, now) is not None), None
-    )
+    covering = (silence for silence in silences if silence.covers(job, nodes, channel))
+    return next((silence for silence in covering if silent_until(silence, now) is not None), None)
 
 
 def quiet_until(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs:
     """Return when the current quiet time ends; 0 if there is none now."""
-    return max(
-        (until for span in _spans(times, default_zone()) if (until := span.covered_until(now)) is not None), default=0
-    )
+    ends = (span.covered_until(now) for span in _spans(times, default_zone()))
+    return max((end for end in ends if end is not None), default=0)
 
 
 def next_quiet(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs | None:
     """Return when the next quiet time begins; None if none does."""
-    return min(
-        (start for span in _spans(times, default_zone()) if (start := span.next_change(now)) is not None), default=None
-    )
+    starts = (span.next_change(now) for span in _spans(times, default_zone()))
+    return min((start for start in starts if start is not None), default=None)
 
 
 @functools.lru_cache(maxsize=1024)
 def _spans(times: tuple[Blackout, ...], _default: Zone) -> tuple[TimeSpans, ...]:
-    """Return the periods of the quiet times. The default zone is only an argument so that it is part of the cache
-    key."""
+    """Return the periods of the quiet times. The default zone is only an argument to make it part of the cache key."""
     try:
         return blackout_spans(times, "")
     except ScheduleError:  # checked when it was written, perhaps by a newer version

@@ -13,6 +13,7 @@ from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.model.untagged import SingleNodeJobs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writing import Writer
+from dkronpy.storage.store.contract import Put
 
 
 def open_alarms(mirror: Mirror) -> dict[str, Alarm]:
@@ -57,9 +58,8 @@ class AlarmWriter(Writer):
         def make(old: SingleNodeJobs | None) -> SingleNodeJobs:
             return SingleNodeJobs(0, created) if old is None else SingleNodeJobs(old.alone, max(old.accepted, created))
 
-        await self._update(
-            GROWTH,
-            None,
-            make,
-            lambda _, __: self._audit(by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail="untagged: all"),
-        )
+        def audit(_old: SingleNodeJobs | None, _new: SingleNodeJobs) -> Put:
+            # The detail quotes the command that does this: `dkron cluster untagged all`.
+            return self._audit(by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail="untagged: all")
+
+        await self._update(GROWTH, None, make, audit)

@@ -16,16 +16,9 @@ from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.values.differences import MASK, Concealed, FieldValues, flatten_fields
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.features.alerts.model import channel_secrets
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, notifier_problems
-from dkronpy.features.alerts.model.channel_secrets import (
-    ChannelSecrets,
-    find_omitted_secrets,
-    is_bound_to_server,
-    join_secrets,
-    secret_destination,
-    split_secrets,
-    with_secrets,
-)
+from dkronpy.features.alerts.model.channel_secrets import ChannelSecrets, secret_destination
 from dkronpy.storage.catalog.cascade import plan_cascade
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.writers.secrets import (
@@ -82,7 +75,7 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
             raise UnusableRecordError(unknown_channel_message(name))
         if (fault := self.find_key_problem(name, record)) is not None:
             raise UnusableRecordError(fault)
-        return join_secrets(record.channel, self._decrypt_secrets(name, record))
+        return channel_secrets.join_secrets(record.channel, self._decrypt_secrets(name, record))
 
     def find_key_problem(self, name: str, record: ChannelRecord) -> str | None:
         """Return why a channel's secrets can't be decrypted and how to fix that, or None if they can."""
@@ -124,27 +117,22 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
         return ChannelChange(old, new, self._hidden_changes(name, old, new))
 
     def _build_record(
-        self,
-        name: str,
-        data: Mapping[str, Any],
-        old: ChannelRecord | None,
-        by: str,
-        check: Callable[[Channel], None],
+        self, name: str, data: Mapping[str, Any], old: ChannelRecord | None, by: str, check: Callable[[Channel], None]
     ) -> ChannelRecord:
         """Return the record that replaces `old`. Raises SpecError."""
         stored = self._readable_secrets(name, old)
-        kept = () if old is None else find_omitted_secrets(data, old.secrets, old.channel.notifier)
+        kept = () if old is None else channel_secrets.find_omitted_secrets(data, old.secrets, old.channel.notifier)
         if stored is None and kept:
             raise SpecError([(field, UNDECRYPTABLE_MESSAGE) for field in kept])
         stored = stored or {}
-        channel = _validate_channel(with_secrets(data, {field: stored[field] for field in kept}))
+        channel = _validate_channel(channel_secrets.with_secrets(data, {field: stored[field] for field in kept}))
         if errors := [*self._escalation_errors(name, channel), *self._team_errors(name, channel, old)]:
             raise SpecError(errors)
         check(channel)
-        public, secrets = split_secrets(channel)
+        public, secrets = channel_secrets.split_secrets(channel)
         # Otherwise a user who may edit the channel could have its stored password sent to a server of their choice.
         if old is not None and secret_destination(public) != (where := secret_destination(old.channel)):
-            bound = [field for field in kept if is_bound_to_server(field)]
+            bound = [field for field in kept if channel_secrets.is_bound_to_server(field)]
             if bound:
                 fix = "enter it again, or empty it if it isn't needed"
                 raise SpecError([(field, f"was given for {where}: {fix}") for field in bound])
@@ -170,11 +158,10 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
         # A channel that had the setting before the team's role existed may keep it, so that it can still be edited.
         if channel.receives is None or (old is not None and old.channel.receives is channel.receives):
             return
-        if roles := sorted(
-            role for role, stored in self._mirror.roles.items() if matches_any(name, stored.value.team_patterns)
-        ):
+        roles = [role for role, stored in self._mirror.roles.items() if matches_any(name, stored.value.team_patterns)]
+        if roles:
             fix = "select the team's jobs with a rule, or use a channel whose name fits no role's jobs"
-            yield "receives", f"would send the jobs of all teams to a channel of role {roles[0]!r}: {fix}"
+            yield "receives", f"would send the jobs of all teams to a channel of role {min(roles)!r}: {fix}"
 
     async def delete(self, name: str, *, by: str) -> ChannelRecord | None:
         """Delete a channel with its silences, and return the deleted record, or None if there was none. Raises an error
@@ -191,12 +178,10 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
                 raise HasDependentsError("escalate.to", f"channels escalate to channel {name!r}: {join_names(users)}")
 
         async def commit(guards: Sequence[Guard], operations: Sequence[Operation]) -> int | None:
-            lineage = await self._guard_dependencies()
+            dependencies = await self._guard_dependencies()
             check(None)  # the mirror may have changed meanwhile
-            dependent = plan_cascade(
-                self._mirror, name, self._mirror.table(CHANNELS), lambda life_cycle: life_cycle.channel
-            )
-            return await self._commit_deletion([*guards, lineage], operations, dependent, by)
+            dependent = plan_cascade(self._mirror, name, self._mirror.table(CHANNELS), lambda cycle: cycle.channel)
+            return await self._commit_deletion([*guards, dependencies], operations, dependent, by)
 
         old, _ = await self._put(name, check, by=by, commit=commit)
         return old

@@ -27,6 +27,7 @@ from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES, required_channels, required_jobs
 from dkronpy.features.alerts.model.silence import AcknowledgeSpec, Silence, SilenceSpec
 from dkronpy.features.alerts.state.silences import SilenceIndex, is_over, next_window, silent_until
+from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
@@ -81,6 +82,7 @@ class ActiveSilences:
 
 # ---- Creating and ending silences.
 
+_CanSee = Callable[[str], bool]
 MAX_TEAM_SILENCES: Final = 1000
 MAX_JOB_SILENCES: Final = 20
 LINK_VALID_DAYS: Final = 7
@@ -100,19 +102,14 @@ class SilenceWriter(Writer):
         return {id: stored[id].value for id in ids if not is_over(stored[id].value, now)}
 
     async def create(
-        self,
-        spec: SilenceSpec,
-        *,
-        by: str,
-        sees: Callable[[str], bool] = lambda _: True,
-        sees_channel: Callable[[str], bool] = lambda _: True,
+        self, spec: SilenceSpec, *, by: str, sees: _CanSee = lambda _: True, sees_channel: _CanSee = lambda _: True
     ) -> tuple[str, Silence]:
         """Store a silence, and return it with its id. Jobs and channels that the author doesn't see look as if they
         didn't exist. Raises SpecError, and JobError if there are too many."""
 
         def make(now: TimeNs) -> Silence:
             silence = spec.to_silence(now, by, self._mirror.outages)
-            if errors := [*self._unknown_name_errors(silence, sees, sees_channel), *_time_errors(silence, now)]:
+            if errors := [*self._name_errors(silence, sees, sees_channel), *_time_errors(silence, now)]:
                 raise SpecError(errors)
             return silence
 
@@ -137,16 +134,15 @@ class SilenceWriter(Writer):
 
         def audit(old: Silence | None, _: None) -> Put:
             assert old is not None, "only a change is audited"
-            return self._audit(
-                by, AuditAction.DELETED, ObjectKind.SILENCE, old.job, detail=_summarize(old), old={"id": id}
-            )
+            detail = _summarize(old)
+            return self._audit(by, AuditAction.DELETED, ObjectKind.SILENCE, old.job, detail=detail, old={"id": id})
 
         old, _ = await self._update(SILENCES, id, lambda _: None, audit)
         return old
 
     async def _add(self, make: Callable[[TimeNs], Silence], by: str) -> tuple[str, Silence]:
-        """Store the silence that `make` returns for the current time. The commit checks and rewrites the key `lineage`,
-        so it conflicts with a concurrent deletion of the job and with a concurrent acknowledgement."""
+        """Store the silence that `make` returns for the current time. The commit checks and rewrites the key
+        `dependency_marker`, so it conflicts with a concurrent deletion of the job or acknowledgement."""
         keys = self._keys
         mirror = self._mirror
         while True:
@@ -157,18 +153,15 @@ class SilenceWriter(Writer):
             of_job = silences_of(mirror, job) if job else {}
             replaced = [other for other, old in of_job.items() if old.taken and silence.taken]
             if self._count_team_silences(silence) - len(replaced) >= MAX_TEAM_SILENCES:
-                raise JobError(
-                    "", f"there are {MAX_TEAM_SILENCES} silences already: end some, or use patterns such as db-*"
-                )
+                fix = "end some, or use patterns such as db-*"
+                raise JobError("", f"there are {MAX_TEAM_SILENCES} silences already: {fix}")
             if len(of_job) - len(replaced) >= MAX_JOB_SILENCES:
                 raise JobError("jobs", f"job {job!r} has {MAX_JOB_SILENCES} silences already: end some")
             guards.append(Guard(keys.of(SILENCES)(id), 0))
             # One of its jobs and one of its channels must still exist, or nothing would delete the silence with them.
             guards += [guard_unchanged(keys.job(name), mirror.jobs[name]) for name in required_jobs(silence)[:1]]
-            guards += [
-                guard_unchanged(keys.of(CHANNELS)(name), mirror.get(CHANNELS, name))
-                for name in required_channels(silence)[:1]
-            ]
+            if channels := required_channels(silence):
+                guards.append(guard_unchanged(keys.of(CHANNELS)(channels[0]), mirror.get(CHANNELS, channels[0])))
             action = AuditAction.ACKNOWLEDGED if silence.taken else AuditAction.CREATED
             detail = _describe_authors(silence, by) + _summarize(silence)
             operations: list[Operation] = [
@@ -182,28 +175,22 @@ class SilenceWriter(Writer):
 
     def _count_team_silences(self, silence: Silence) -> int:
         """Return the number of silences of this silence's team, which is the team of its first job or pattern."""
-        mirror = self._mirror
-        teams = Teams(stored.value for stored in mirror.roles.values())
+        teams = Teams(stored.value for stored in self._mirror.roles.values())
 
         def team_of(one: Silence) -> str:
-            stored = mirror.jobs.get(name := next(iter(one.jobs), ""))
-            return teams.team_of(name, None if stored is None else stored.value)
+            name = next(iter(one.jobs), "")
+            return teams.team_of(name, get_job_definition(self._mirror, name))
 
-        return Counter(team_of(stored.value) for stored in mirror.table(SILENCES).values())[team_of(silence)]
+        return Counter(team_of(stored.value) for stored in self._mirror.table(SILENCES).values())[team_of(silence)]
 
-    def _unknown_name_errors(
-        self, silence: Silence, sees: Callable[[str], bool], sees_channel: Callable[[str], bool]
-    ) -> Iterator[tuple[str, str]]:
+    def _name_errors(self, silence: Silence, sees: _CanSee, sees_channel: _CanSee) -> Iterator[tuple[str, str]]:
         """Yield an error for each job and channel that doesn't exist."""
         for index, name in enumerate(silence.jobs):
             if "*" not in name and not (name in self._mirror.jobs and sees(name)):
                 yield f"jobs.{index}", f"there is no job {name[:80]!r}: correct the name, or write a pattern with *"
         for index, name in enumerate(silence.channels):
-            if (
-                "*" not in name
-                and name != OWNER_CHANNEL
-                and not (name in self._mirror.table(CHANNELS) and sees_channel(name))
-            ):
+            exists = name == OWNER_CHANNEL or (name in self._mirror.table(CHANNELS) and sees_channel(name))
+            if "*" not in name and not exists:
                 yield f"channels.{index}", f"there is no channel {name[:80]!r}: dkron channel list shows them"
 
     # ---- The links in messages. They are not stored: their signature covers all that they say.

@@ -49,13 +49,13 @@ class AlarmReconciler:
         """The monotonic time since which each open alarm's fault, or the server that raised the alarm, is gone."""
         self.write_error: str | None = None
         """The reason why the last pass could not write an alarm, or None."""
-        self._failure: str | None = None
+        self._error_in_this_pass: str | None = None
 
     async def reconcile(self, faults: Mapping[str, Fault], clock: float, unsure: Collection[str] = ()) -> None:
         """Raise and end alarms to match `faults`, which is keyed by alarm name. `clock` is monotonic. The alarms in
         `unsure` stay open, because this server doesn't know the state of their faults."""
         self._first_seen = {name: self._first_seen.get(name, clock) for name in faults}
-        self._failure = None
+        self._error_in_this_pass = None
         leading = self.is_leader()
         for name, fault in faults.items():
             lasted = clock - self._first_seen[name]
@@ -71,7 +71,7 @@ class AlarmReconciler:
                 why = self._unrepaired_text(name, alarm)
                 await self._write(self.alarms.end(name, "" if why is None else format_alarm_end(why, name)))
         self._clear_since = clear_since
-        self.write_error = self._failure
+        self.write_error = self._error_in_this_pass
 
     def _resolve_delay(self, name: str, alarm: Alarm, leading: bool) -> float:
         """Return after how many seconds without its fault an alarm ends, or 0 if another server must end it."""
@@ -105,9 +105,8 @@ class AlarmReconciler:
         raised = open_alarms(self.mirror).get(name)
         if raised is None:
             log.error("alarm %s: %s", name, fault.text)
-            alarm = Alarm(
-                fault.text, self.now() - int(lasted * SECOND), self.server_name, fault.node, title=fault.title
-            )
+            since = self.now() - int(lasted * SECOND)
+            alarm = Alarm(fault.text, since, self.server_name, fault.node, title=fault.title)
             await self._write(self.alarms.raise_alarm(name, alarm))
         elif raised.by != self.server_name and raised.by not in self.live_nodes():
             await self._write(self.alarms.take_over(name, self.server_name))
@@ -119,4 +118,4 @@ class AlarmReconciler:
             async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
                 await writing
         except (StoreError, TimeoutError) as error:
-            self._failure = str(error) or "the store does not answer"
+            self._error_in_this_pass = str(error) or "the store does not answer"

@@ -1,6 +1,6 @@
 """Detects and describes faults of the whole cluster, for the watchdog. A fault that lasts becomes an alarm.
 
-Dictionaries of faults are keyed by the alarm's name. `docs/notifications.md` lists all alarms."""
+`docs/notifications.md` lists all alarms."""
 
 from __future__ import annotations
 
@@ -32,25 +32,24 @@ _CHANNEL_FAILURE_NOTE: Final = (
     "after the repair."
 )
 
+FaultsByAlarm = dict[str, Fault]
+
 
 def cluster_checks(host: FeatureHost) -> list[ClusterCheck]:
-    mirror = host.mirror
-
-    def channels() -> dict[str, Fault]:
-        changed = {name: record.value.since for name, record in mirror.table(CHANNELS).items()}
-        return channel_delivery_faults(
-            (stored.value for stored in mirror.table(NOTIFICATIONS).values()), changed, host.now()
-        )
+    def channels() -> FaultsByAlarm:
+        changed = {name: record.value.since for name, record in host.mirror.table(CHANNELS).items()}
+        notifications = (stored.value for stored in host.mirror.table(NOTIFICATIONS).values())
+        return channel_delivery_faults(notifications, changed, host.now())
 
     return [
         ClusterCheck(
             name="node",
-            probe=lambda: absent_node_faults(host.nodes(), mirror.drains, host.failing_store_members()),
+            probe=lambda: absent_node_faults(host.nodes(), host.mirror.drains, host.failing_store_members()),
             resolved_text="{of} is back",
         ),
         ClusterCheck(
             name="store",
-            probe=lambda: store_faults(host.nodes(), host.failing_store_members()),
+            probe=lambda: _store_faults(host),
             resolved_text="All members of the store work again",
             raised_by=RaisedBy.LEADER_OR_DEPUTY,
         ),
@@ -68,17 +67,14 @@ def cluster_checks(host: FeatureHost) -> list[ClusterCheck]:
     ]
 
 
-def absent_node_faults(
-    nodes: Sequence[Member], drained: Collection[str], failing_members: Mapping[str, str]
-) -> dict[str, Fault]:
-    """Return a fault for each node that has vanished. `failing_members` has a message for each member of the store
-    that does not work."""
+def absent_node_faults(nodes: Sequence[Member], drained: Collection[str], errors: Mapping[str, str]) -> FaultsByAlarm:
+    """Return a fault for each node that has vanished. `errors` has a message for each failing member of the store."""
     return {
         f"node/{node.name}": Fault(
             f"The node {node.name} is gone.",
             "It gets no runs, and those that were on it are lost unless it comes back soon. "
             "Check its machine and its network. If you have removed it for good, this ends after a day."
-            + (f" {to_sentence(failing_members[node.name])}" if node.name in failing_members else ""),
+            + (f" {to_sentence(errors[node.name])}" if node.name in errors else ""),
             ALARM_DELAY_SECONDS,
             node.name,
         )
@@ -87,48 +83,39 @@ def absent_node_faults(
     }
 
 
-def store_faults(nodes: Sequence[Member], failing_members: Mapping[str, str]) -> dict[str, Fault]:
-    faults: dict[str, Fault] = {}
-    gone = {node.name for node in nodes if node.status is MemberStatus.FAILED}  # they have an alarm, or are drained
-    if failing := sorted({text for member, text in failing_members.items() if member not in gone}):
-        faults["store"] = Fault(
-            "A member of the store does not work.",
-            f"{join_sentences(failing)} Jobs run, but one more failure may stop them all. Repair or replace the member. If "
-            "you have removed one of an outside store, take it out of backend-machine.",
-            ALARM_DELAY_SECONDS,
-            updates_alarm=True,
-        )
-    return faults
+def _store_faults(host: FeatureHost) -> FaultsByAlarm:
+    gone = {node.name for node in host.nodes() if node.status is MemberStatus.FAILED}  # drained, or with its own alarm
+    failing = sorted({text for member, text in host.failing_store_members().items() if member not in gone})
+    if not failing:
+        return {}
+    details = (
+        f"{join_sentences(failing)} Jobs run, but one more failure may stop them all. Repair or replace the member. "
+        "If you have removed one of an outside store, take it out of backend-machine."
+    )
+    return {"store": Fault("A member of the store does not work.", details, ALARM_DELAY_SECONDS, updates_alarm=True)}
 
 
-def _history_faults(host: FeatureHost) -> dict[str, Fault]:
-    faults: dict[str, Fault] = {}
-    if host.metrics.leader_view is not None and host.metrics.leader_view.history_unavailable_seconds() > 0:
-        faults["history"] = Fault(
-            "The run history can't be written.",
-            "Jobs still run, and their results wait on the nodes' disks. "
-            "Check that the history's database is up, has free space, and can be reached from the servers.",
-            HISTORY_ALARM_DELAY_SECONDS,
-        )
-    return faults
+def _history_faults(host: FeatureHost) -> FaultsByAlarm:
+    if host.metrics.leader_view is None or host.metrics.leader_view.history_unavailable_seconds() <= 0:
+        return {}
+    effect = "Jobs still run, and their results wait on the nodes' disks."
+    fix = "Check that the history's database is up, has free space, and can be reached from the servers."
+    return {"history": Fault("The run history can't be written.", f"{effect} {fix}", HISTORY_ALARM_DELAY_SECONDS)}
 
 
-def _pause_faults(host: FeatureHost) -> dict[str, Fault]:
-    faults: dict[str, Fault] = {}
+def _pause_faults(host: FeatureHost) -> FaultsByAlarm:
     pause = None if host.mirror.pause is None or host.is_scheduling_held() else host.mirror.pause.value
-    if pause is not None and pause.is_active and host.now() - pause.since > LONG_PAUSE_NS:
-        by = f" by {pause.by}" if pause.by else ""
-        reason = f": {pause.reason}" if pause.reason else ""
-        faults["pause"] = Fault(
-            "All scheduling has been paused for more than a day.",
-            f"It was paused{by} at {format_timestamp(pause.since)}{reason}. To resume it: dkron unpause",
-        )
-    return faults
+    if pause is None or not pause.is_active or host.now() - pause.since <= LONG_PAUSE_NS:
+        return {}
+    by = f" by {pause.by}" if pause.by else ""
+    reason = f": {pause.reason}" if pause.reason else ""
+    details = f"It was paused{by} at {format_timestamp(pause.since)}{reason}. To resume it: dkron unpause"
+    return {"pause": Fault("All scheduling has been paused for more than a day.", details)}
 
 
 def channel_delivery_faults(
     notifications: Iterable[Notification], changed: Mapping[str, TimeNs], now: TimeNs
-) -> dict[str, Fault]:
+) -> FaultsByAlarm:
     """Return a fault for each channel with a message that is being retried, unless a newer message was delivered.
 
     A rejected message counts for a day, or until its channel is edited (`changed` has the times) or deleted. Other
@@ -144,74 +131,42 @@ def channel_delivery_faults(
             since = 0 if notification.channel == OWNER_CHANNEL else changed.get(notification.channel, now)
             if notification.ended > max(since, now - DAY):
                 errors[notification.address] = f"{notification.error}; that message is not sent again"
-    return {
-        f"channel/{channel}": _owner_mail_fault(errors) if channel == OWNER_CHANNEL else _channel_fault(channel, errors)
-        for channel, errors in failing.items()
-        if errors
-    }
+    return {f"channel/{channel}": _channel_fault(channel, errors) for channel, errors in failing.items() if errors}
 
 
 def _channel_fault(channel: str, errors: Mapping[str, str]) -> Fault:
-    return Fault(
-        f"Messages to the channel {channel} fail.",
-        f"{join_sentences([*errors.values()])} {_CHANNEL_FAILURE_NOTE} To test the channel: dkron channel test {channel}",
-        CHANNEL_ALARM_DELAY_SECONDS,
-    )
-
-
-def _owner_mail_fault(errors: Mapping[str, str]) -> Fault:
-    """Return the fault that mails to job owners fail, given the errors by address. The title names no address, because
-    users who may not see those jobs can read it."""
-    addresses = join_names([to_single_line(address, 100) for address in errors], MAX_LISTED_NAMES)
-    return Fault(
-        "Messages to owners of jobs fail.",
-        f"They are for {addresses}. {join_sentences([*errors.values()][-1:])} {_CHANNEL_FAILURE_NOTE} "
-        "To see which ones wait: dkron notification list",
-        CHANNEL_ALARM_DELAY_SECONDS,
-    )
+    """Return the fault that messages to a channel fail, given the errors by address."""
+    if channel == OWNER_CHANNEL:
+        # The title names no address, because users who may not see those jobs can read it.
+        title = "Messages to owners of jobs fail."
+        addresses = join_names([to_single_line(address, 100) for address in errors], MAX_LISTED_NAMES)
+        cause = f"They are for {addresses}. {join_sentences([*errors.values()][-1:])}"
+        fix = "To see which ones wait: dkron notification list"
+    else:
+        title = f"Messages to the channel {channel} fail."
+        cause = join_sentences([*errors.values()])
+        fix = f"To test the channel: dkron channel test {channel}"
+    return Fault(title, f"{cause} {_CHANNEL_FAILURE_NOTE} {fix}", CHANNEL_ALARM_DELAY_SECONDS)
 
 
 def overdue_fires_fault(leader: str, fires: Mapping[str, TimeNs]) -> Fault:
     """Return the fault that the leader ignores scheduled runs. `fires` has the time at which each job was due."""
-    listed = join_names(
-        [f"{name} ({format_timestamp(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])],
-        MAX_LISTED_NAMES,
-    )
-    return Fault(
-        f"{leader} leads, but does not start all jobs.",
-        f"These were due more than two minutes ago: {listed}. "
-        f"Restart the agent on {leader}, so that another server leads.",
-    )
-
-
-def multiplied_jobs_fault(names: Sequence[str]) -> Fault:
-    """Return the fault that these jobs, which were made for a single node, run on several."""
-    return Fault(
-        "Jobs without tags now run more than once.",
-        f"The cluster has grown from one node, and every node runs them: {join_names(names, MAX_LISTED_DUPLICATE_JOBS)}. "
-        'To run each on one server, enter "dkron cluster untagged one". '
-        'To keep them on every node, enter "dkron cluster untagged all".',
-        updates_alarm=True,
-    )
+    jobs = [f"{name} ({format_timestamp(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])]
+    effect = f"These were due more than two minutes ago: {join_names(jobs, MAX_LISTED_NAMES)}."
+    fix = f"Restart the agent on {leader}, so that another server leads."
+    return Fault(f"{leader} leads, but does not start all jobs.", f"{effect} {fix}")
 
 
 def isolated_server_fault(server: str) -> Fault:
     """Return the fault that a server sees neither the store nor the leader, although the cluster has a leader."""
-    return Fault(
-        f"The server {server} can't reach the store.",
-        "Jobs run, but it can't take over if the leader fails. "
-        "Check the network between them, and the log of its agent.",
-        ALARM_DELAY_SECONDS,
-    )
+    effect = "Jobs run, but it can't take over if the leader fails."
+    fix = "Check the network between them, and the log of its agent."
+    return Fault(f"The server {server} can't reach the store.", f"{effect} {fix}", ALARM_DELAY_SECONDS)
 
 
 def no_leader_fault(*reasons: str) -> Fault:
-    """Return the fault of a cluster in which nobody can lead."""
-    return Fault(
-        "No job starts.",
-        f"{join_sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, and can be "
-        "reached from the servers.",
-    )
+    fix = "Check that the store is up, has free space, and can be reached from the servers."
+    return Fault("No job starts.", f"{join_sentences(reasons)} Runs in flight continue. {fix}")
 
 
 def format_timestamp(ns: TimeNs) -> str:

@@ -1,5 +1,4 @@
-"""Warns when a cluster grows beyond one node, and jobs without tags, which run on every node, begin to run
-repeatedly."""
+"""Warns when a cluster grows beyond one node, because jobs without tags then run several times: once on each node."""
 
 from __future__ import annotations
 
@@ -17,18 +16,14 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import GROWTH
-from dkronpy.features.alerts.model.untagged import (
-    UNTAGGED_ALARM,
-    SingleNodeJobs,
-    find_multiplied_jobs,
-    is_single_node,
-    is_untagged,
-)
+from dkronpy.features.alerts.model import untagged
+from dkronpy.features.alerts.model.untagged import UNTAGGED_ALARM, SingleNodeJobs, is_single_node, is_untagged
 from dkronpy.features.alerts.store.alarms import AlarmWriter
 from dkronpy.features.alerts.watchdog.alarms import WRITE_TIMEOUT_SECONDS
-from dkronpy.features.alerts.watchdog.cluster_faults import multiplied_jobs_fault
+from dkronpy.features.alerts.watchdog.cluster_faults import MAX_LISTED_DUPLICATE_JOBS
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.plain_text import join_names
 
 log = logging.getLogger(__name__)
 
@@ -98,8 +93,16 @@ class GrowthWatcher:
             return {}
         if self._undecided is None:
             self._undecided = record.find_undecided(job.value for job in self.mirror.jobs.values())
-        names = find_multiplied_jobs(self._undecided, nodes)
-        return {UNTAGGED_ALARM: multiplied_jobs_fault(names)} if names else {}
+        names = untagged.find_multiplied_jobs(self._undecided, nodes)
+        if not names:
+            return {}
+        listed = join_names(names, MAX_LISTED_DUPLICATE_JOBS)
+        details = (
+            f"The cluster has grown from one node, and every node runs them: {listed}. "
+            'To run each on one server, enter "dkron cluster untagged one". '
+            'To keep them on every node, enter "dkron cluster untagged all".'
+        )
+        return {UNTAGGED_ALARM: Fault("Jobs without tags now run more than once.", details, updates_alarm=True)}
 
     @property
     def _stored_record(self) -> SingleNodeJobs | None:
@@ -109,8 +112,8 @@ class GrowthWatcher:
     def _mark_all_jobs(self) -> None:
         self._mark_jobs(job.value for job in self.mirror.jobs.values() if is_untagged(job.value))
 
-    def _mark_jobs(self, untagged: Iterable[Job]) -> None:
-        self._newest_created = max([self._newest_created, *[job.created for job in untagged]])
+    def _mark_jobs(self, jobs: Iterable[Job]) -> None:
+        self._newest_created = max([self._newest_created, *[job.created for job in jobs]])
 
     def _on_changes(self, changes: Sequence[RecordChange]) -> None:
         written: list[Job] = []

@@ -57,7 +57,6 @@ class HealthPoller:
             self._results[node.name] = NodePollResult(last.faults, last.failures + 1, str(error))
 
     def faults(self) -> dict[str, Faults]:
-        """Return the faults of the live nodes, by name."""
         faults = {self._server_name: truncate_faults(self._own_faults())}
         for name in self._results.keys() & self._other_nodes():
             last = self._results[name]
@@ -72,9 +71,8 @@ class HealthPoller:
 
     def nodes_without_response(self) -> set[str]:
         """Return the live nodes for which no request has succeeded yet."""
-        return self.unpolled_nodes() | {
-            name for name, last in self._results.items() if last.faults is None and last.failures
-        }
+        failed = {name for name, last in self._results.items() if last.faults is None and last.failures}
+        return self.unpolled_nodes() | failed
 
     def is_old_release(self, node: str) -> bool:
         """Return whether a node runs release 0.2.0 or older, which can't report its faults."""

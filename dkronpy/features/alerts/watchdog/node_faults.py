@@ -47,7 +47,7 @@ EXTERNAL_NODE_CHECKS: Final = (
 """The faults that the watchdog finds from outside a node."""
 
 CAUSE_WAIT_SECONDS: Final = 30.0
-"""A pressing fault waits this long for its cause to be reported. That suffices unless there are hundreds of nodes."""
+"""An urgent fault waits this long for its cause to be reported. That suffices unless there are hundreds of nodes."""
 MAX_CLOCK_OFFSET_SECONDS: Final = 2.0
 _MAX_LISTED_NODES: Final = 20
 
@@ -90,19 +90,12 @@ def merge_node_faults(
 def _build_fault(kinds: Mapping[str, NodeCheck], node: str, kind: str, reported: Faults) -> Fault:
     check = kinds[kind]
     effects = {other: effect for other, effect in kinds.items() if other in reported and kind in effect.causes}
-    texts = [*reported[kind]]
-    texts += [
-        f"{effect.single_node_title.format(node=node)}: {reported[other][0]}" for other, effect in effects.items()
-    ]
+    symptoms = [f"{one.single_node_title.format(node=node)}: {reported[name][0]}" for name, one in effects.items()]
     if not reported.keys().isdisjoint(check.causes):
         delay = math.inf
     elif any(effect.is_urgent for effect in effects.values()):
         delay = 0.0
     else:
         delay = CAUSE_WAIT_SECONDS if check.is_urgent else cluster_faults.ALARM_DELAY_SECONDS
-    return Fault(
-        f"{check.single_node_title.format(node=node)}.",
-        join_sentences([*texts, check.advice]).strip(),
-        delay,
-        updates_alarm=True,
-    )
+    details = join_sentences([*reported[kind], *symptoms, check.advice]).strip()
+    return Fault(f"{check.single_node_title.format(node=node)}.", details, delay, updates_alarm=True)

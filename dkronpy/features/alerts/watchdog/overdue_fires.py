@@ -14,13 +14,14 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.planner.timing.backlog import is_decided
 from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.chains import get_job_definition
+from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 
 log = logging.getLogger(__name__)
@@ -67,11 +68,11 @@ class OverdueFireDetector:
                 self._jobs = iter([*self._mirror.jobs])
                 self._exclusions = Exclusions({name: record.value for name, record in self._mirror.calendars.items()})
                 return
-            job = self._mirror.jobs.get(name)
-            fire = None if job is None or job.value.shadow else self._first_due_fire(job, now - MAX_DECISION_DELAY_NS)
+            job = get_job_definition(self._mirror, name)
+            fire = None if job is None or job.shadow else self._first_due_fire(job, now - MAX_DECISION_DELAY_NS)
             if job is None or fire is None:
                 continue
-            decided = self._is_decided(job.value, fire)
+            decided = self._is_decided(job, fire)
             if decided is None:
                 if not await self._is_recorded(name, fire):
                     self.overdue[name] = fire
@@ -79,10 +80,9 @@ class OverdueFireDetector:
             if not decided:
                 self.overdue[name] = fire
 
-    def _first_due_fire(self, definition: Versioned[Job], until: TimeNs) -> TimeNs | None:
+    def _first_due_fire(self, job: Job, until: TimeNs) -> TimeNs | None:
         """Return the job's first fire of this pass that is due by `until`, if there is one."""
-        job = definition.value
-        after = max(self._after, definition.value.since)
+        after = max(self._after, job.since)
         if after >= until or (schedule := readable_schedule(job)) is None:
             return None
         fire = next_fire(job, schedule, after)
@@ -91,7 +91,7 @@ class OverdueFireDetector:
     def _is_decided(self, job: Job, fire: TimeNs) -> bool | None:
         """Return whether the leader has decided a fire; None if only the history can tell."""
         mirror = self._mirror
-        state = stored.value if (stored := mirror.states.get(job.name)) is not None else JobState()
+        state = state_of(mirror, job.name)
         cursor = mirror.cursor.value if mirror.cursor is not None else Cursor(0)
         if state.spent or any(sweep.start <= fire <= sweep.to for sweep in cursor.sweeps):
             return True  # the job never runs again, or the leader is still catching up on this period
@@ -100,19 +100,17 @@ class OverdueFireDetector:
         # The leader's cursor (its stored progress) has passed the fire. Look for evidence that the fire had an outcome.
         marks = [mark.fire for mark in (state.last_good, state.last_bad) if mark is not None]
         newest = max(state.last_missed or 0, state.figures.origin, *marks, 0)
-        pause = mirror.pause
         known = (
             newest >= fire
             or job.name in mirror.executions
             or contains_fire(early_fires(state), fire)
-            or (pause is not None and pause.value.covers(fire))
+            or (mirror.pause is not None and mirror.pause.value.covers(fire))
             or self._exclusions.find(job, fire) is not None
         )
         return True if known else None
 
     async def _is_recorded(self, name: str, fire: TimeNs) -> bool:
-        """Return whether the history has a record of this or a later fire. If the history is down, assume that it
-        has."""
+        """Return whether the history has a record of this or a later fire. Assume so if the history is down."""
         try:
             async with asyncio.timeout(HISTORY_TIMEOUT_SECONDS):
                 await self._history.catch_up()

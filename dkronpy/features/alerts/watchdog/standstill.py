@@ -130,19 +130,18 @@ class StandstillReporter:
         self._is_confirmed = self._is_confirmed or lasted >= delay
         if lasted >= delay + self._sender_delay(standstill.leader) and clock >= self._next_attempt:
             self._next_attempt = clock + RETRY_INTERVAL_SECONDS
-            await self._notify_channels(standstill)
+            await self._notify_channels(standstill.fault)
 
     def _sender_delay(self, leader: str = "") -> float:
         """Return how many seconds this server leaves the work to the first live server other than `leader`."""
         first = min((server for server in self.live_servers() if server != leader), default=self.server_name)
         return 0.0 if first == self.server_name else BACKUP_SENDER_DELAY_SECONDS
 
-    async def _notify_channels(self, standstill: SchedulingStandstill) -> None:
+    async def _notify_channels(self, fault: Fault) -> None:
         """Send the message to every channel that has not got it yet."""
         channels = {name: record.value.channel for name, record in self.mirror.table(CHANNELS).items()}
         remaining = set(cluster_recipients(channels, urgent=True)) - self._sent_to - self._rejected_by
         now = self.now()
-        fault = standstill.fault
         outage = Outage(OutageKind.FAULT, self._since, now, detail=fault.text, title=fault.title)
         subject = NotificationSubject(STANDSTILL_ALARM, outage, urgent=True)
         await asyncio.gather(*(self._deliver(Notification(channel, now, (subject,))) for channel in sorted(remaining)))
@@ -171,12 +170,10 @@ class StandstillReporter:
         if clock - self._working_since < RESOLVE_DELAY_SECONDS + self._sender_delay():
             return
         ended = self.now() - int((clock - self._working_since) * SECOND)
+        alarm = Alarm(self._reason, self._since, self.server_name, ended=ended, title=self._reason)
         try:
             async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
-                await self.alarms.raise_alarm(
-                    STANDSTILL_ALARM,
-                    Alarm(self._reason, self._since, self.server_name, ended=ended, title=self._reason),
-                )
+                await self.alarms.raise_alarm(STANDSTILL_ALARM, alarm)
         except (StoreError, TimeoutError) as error:
             log.warning("can't record the end of a standstill yet: %s", str(error) or "the store does not answer")
             return

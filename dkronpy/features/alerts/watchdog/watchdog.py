@@ -20,17 +20,13 @@ from dkronpy.features.alerts.model.untagged import UNTAGGED_ALARM
 from dkronpy.features.alerts.send_queue import SendFunction
 from dkronpy.features.alerts.state.silences import silent_until
 from dkronpy.features.alerts.store.alarms import AlarmWriter, open_alarms
+from dkronpy.features.alerts.watchdog import node_faults
 from dkronpy.features.alerts.watchdog.alarms import AlarmReconciler
 from dkronpy.features.alerts.watchdog.cluster_faults import isolated_server_fault, no_leader_fault, overdue_fires_fault
 from dkronpy.features.alerts.watchdog.growth import GrowthWatcher, was_single_node
 from dkronpy.features.alerts.watchdog.health_poller import HealthPoller
 from dkronpy.features.alerts.watchdog.heartbeat import send_heartbeats
-from dkronpy.features.alerts.watchdog.node_faults import (
-    EXTERNAL_NODE_CHECKS,
-    START_FAILURE_CHECK,
-    clock_faults,
-    merge_node_faults,
-)
+from dkronpy.features.alerts.watchdog.node_faults import START_FAILURE_CHECK, clock_faults
 from dkronpy.features.alerts.watchdog.overdue_fires import MAX_DECISION_DELAY_NS, OverdueFireDetector
 from dkronpy.features.alerts.watchdog.standstill import STANDSTILL_ALARM, SchedulingStandstill, StandstillReporter
 from dkronpy.features.feature import FeatureHost
@@ -50,35 +46,20 @@ class Watchdog:
     def __init__(self, host: FeatureHost, poller: HealthPoller, alarms: AlarmWriter, send: SendFunction) -> None:
         self._host = host
         self._poller = poller
-        self._name = host.settings().node_name
-        self._fires = OverdueFireDetector(host.mirror, host.history, host.now)
+        settings = host.settings()
+        self._name = settings.node_name
+        mirror = host.mirror
+        self._fires = OverdueFireDetector(mirror, host.history, host.now)
         self._reconciler = AlarmReconciler(
-            self._name,
-            alarms,
-            host.mirror,
-            host.checks,
-            is_responsible=self._is_responsible,
-            is_leader=host.is_leader,
-            live_nodes=lambda: self._live_nodes(servers=False),
-            now=host.now,
+            self._name, alarms, mirror, host.checks, self._is_responsible, host.is_leader, self._live_nodes, host.now
         )
+        path = settings.data_dir / "standstill"
         self._standstill = StandstillReporter(
-            self._name,
-            host.settings().data_dir / "standstill",
-            host.mirror,
-            alarms,
-            live_servers=lambda: self._live_nodes(servers=True),
-            is_leader=host.is_leader,
-            send=send,
-            broadcast=host.broadcast,
-            now=host.now,
+            self._name, path, mirror, alarms, self._live_servers, host.is_leader, send, host.broadcast, host.now
         )
+        alone_before = was_single_node(settings.backend, settings.data_dir)
         self._growth = GrowthWatcher(
-            host.mirror,
-            alarms,
-            nodes=lambda: with_limits(host.nodes(), host.mirror.node_limits),
-            is_leader=host.is_leader,
-            alone_before=was_single_node(host.settings().backend, host.settings().data_dir),
+            mirror, alarms, lambda: with_limits(host.nodes(), mirror.node_limits), host.is_leader, alone_before
         )
         self.warnings: list[str] = []
         """The titles of the other nodes' faults, including faults that are not alarms yet."""
@@ -94,80 +75,67 @@ class Watchdog:
         self._standstill.handle_event(payload, time.monotonic())
 
     async def run(self) -> None:
-        """Watch until cancelled."""
         await self._host.mirror.loaded.wait()
         self._growth.start()
         async with asyncio.TaskGroup() as group:
             start_critical_task(group, run_periodically(self._check_fires, 1), "the check for overdue fires")
             start_critical_task(group, self._poller.run(), "the questions to the nodes")
             start_critical_task(group, run_periodically(self._reconcile_alarms, CHECK_INTERVAL_SECONDS), "the alarms")
-            start_critical_task(
-                group, run_periodically(self._report_standstills, CHECK_INTERVAL_SECONDS), "the report of standstills"
-            )
+            standstills = run_periodically(self._report_standstills, CHECK_INTERVAL_SECONDS)
+            start_critical_task(group, standstills, "the report of standstills")
             if url := self._host.settings().heartbeat_url:
                 start_critical_task(group, send_heartbeats(url, self.is_scheduling), "the heartbeat")
 
     def is_scheduling(self) -> bool:
         """Return whether this server leads, can commit, and starts runs on time. A standby cluster never does."""
         lead = self._host.metrics.leader_view
-        mirror = self._host.mirror
-        works = self._host.is_leader() and mirror.fault is None and self._reconciler.write_error is None
-        return (
-            works
-            and not self._host.is_scheduling_held()
-            and lead is not None
-            and lead.lag_seconds < MAX_SCHEDULING_LAG_SECONDS
-        )
+        is_on_time = lead is not None and lead.lag_seconds < MAX_SCHEDULING_LAG_SECONDS
+        can_commit = self._host.mirror.fault is None and self._reconciler.write_error is None
+        return self._host.is_leader() and can_commit and is_on_time and not self._host.is_scheduling_held()
 
     # ---- checks
 
     async def _check_fires(self) -> None:
         host = self._host
         cursor = host.mirror.cursor
-        epoch = host.mirror.epoch
         if cursor is not None and cursor.value.commit != self._commit:
-            self._commit, self._last_commit_seen = cursor.value.commit, time.monotonic()
-        number = 0 if epoch is None else epoch.value.epoch
+            self._commit = cursor.value.commit
+            self._last_commit_seen = time.monotonic()
+        epoch = 0 if host.mirror.epoch is None else host.mirror.epoch.value.epoch
         cannot_schedule = host.leader() is None or host.mirror.fault is not None or host.is_scheduling_held()
         # A new epoch means a new leader, which is only judged by the fires that are due from now on.
-        if number != self._epoch or host.is_leader() or cannot_schedule:
-            self._epoch = number
+        if epoch != self._epoch or host.is_leader() or cannot_schedule:
+            self._epoch = epoch
             self._fires.restart()
         else:
             await self._fires.check()
 
     async def _reconcile_alarms(self) -> None:
         faults = self._node_faults()
-        self.warnings = [
-            fault.title
-            for name, fault in faults.items()
-            if fault.alarm_after_seconds < math.inf and node_of_alarm(name) != self._name
-        ]
+        # A fault has an infinite delay if another fault's alarm covers it.
+        of_others = (fault for name, fault in faults.items() if node_of_alarm(name) != self._name)
+        self.warnings = [fault.title for fault in of_others if fault.alarm_after_seconds < math.inf]
         if self._host.mirror.healthy:
             await self._growth.record(time.monotonic())
-            await self._reconciler.reconcile(
-                faults | self._cluster_faults(), time.monotonic(), self._unconfirmed_alarms()
-            )
+            for check in self._host.checks.values():
+                if isinstance(check, ClusterCheck):
+                    faults |= check.probe()
+            await self._reconciler.reconcile(faults, time.monotonic(), self._unconfirmed_alarms())
 
     async def _report_standstills(self) -> None:
         await self._standstill.check(self._find_standstill(), time.monotonic())
 
-    def _cluster_faults(self) -> dict[str, Fault]:
-        """Return the current faults of the cluster, by the name of their alarm."""
-        checks = (check for check in self._host.checks.values() if isinstance(check, ClusterCheck))
-        return {name: fault for check in checks for name, fault in check.probe().items()}
-
     def checks(self) -> list[HealthCheck]:
         """Return the health checks for the faults that the watchdog detects itself."""
         return [
-            *EXTERNAL_NODE_CHECKS,
+            *node_faults.EXTERNAL_NODE_CHECKS,
             ClusterCheck(
                 name=UNTAGGED_ALARM,
                 probe=self._growth.find_faults,
                 resolved_text="It is settled where jobs without tags run",
             ),
             ClusterCheck(
-                name="server", probe=self._cut_off_servers, resolved_text="The server {of} can reach the store again"
+                name="server", probe=self._isolated_servers, resolved_text="The server {of} can reach the store again"
             ),
             ClusterCheck(
                 name="fires",
@@ -178,13 +146,10 @@ class Watchdog:
             HealthCheck(name=STANDSTILL_ALARM, resolved_text="Jobs start again", raised_by=RaisedBy.ANY_SERVER),
         ]
 
-    def _cut_off_servers(self) -> dict[str, Fault]:
+    def _isolated_servers(self) -> dict[str, Fault]:
         recently = time.monotonic() - ISOLATION_EXPIRY_SECONDS
-        return {
-            f"server/{name}": isolated_server_fault(name)
-            for name, at in self._standstill.isolated_servers.items()
-            if at > recently
-        }
+        isolated = (name for name, at in self._standstill.isolated_servers.items() if at > recently)
+        return {f"server/{name}": isolated_server_fault(name) for name in isolated}
 
     def _undecided_fires(self) -> dict[str, Fault]:
         leader = self._host.leader()
@@ -231,54 +196,47 @@ class Watchdog:
         silences = [one.value for one in mirror.table(SILENCES).values() if silent_until(one.value, now) is not None]
         general = [silence for silence in silences if silence.nodes and not silence.channels]
         silenced = {node for node in reported if any(silence.covers("", (node,), "") for silence in general)}
-        return merge_node_faults(self._host.checks, reported, open_alarms(mirror), silenced)
+        return node_faults.merge_node_faults(self._host.checks, reported, open_alarms(mirror), silenced)
 
     def _failed_starts(self, reported: Mapping[str, Faults]) -> dict[str, Faults]:
         """Return a fault for each undrained node that fails all starts. Forget failures whose cause was repaired."""
         host = self._host
-        now = self._host.now()
         lead = host.metrics.leader_view
-        in_service = self._live_nodes(servers=False) - host.mirror.drains.keys()
-        impaired = {
-            node for node, faults in reported.items() if not faults.keys().isdisjoint(START_FAILURE_CHECK.causes)
-        }
+        in_service = self._live_nodes() - host.mirror.drains.keys()
+        impaired = {node for node, faults in reported.items() if faults.keys() & START_FAILURE_CHECK.causes}
         if lead is not None:
             for node in self._impaired_nodes - impaired:
                 lead.scheduler.start_failures.clear_node(node)
         self._impaired_nodes = impaired
-        failing = lead.scheduler.start_failures.failing_nodes(now) if lead is not None else dict[str, str]()
+        failing = lead.scheduler.start_failures.failing_nodes(host.now()) if lead is not None else dict[str, str]()
         return {node: {"starts": [reason]} for node, reason in failing.items() if node in in_service}
 
     def _unconfirmed_alarms(self) -> set[str]:
         """Return the alarms that this server must not end: their node has not responded yet, or is a server of an old
         release that ends its own alarms."""
-        poller = self._poller
-        unpolled = poller.unpolled_nodes()
-        without_response = poller.nodes_without_response()
+        unpolled = self._poller.unpolled_nodes()
+        without_response = self._poller.nodes_without_response()
         unsure: set[str] = set()
         for name, alarm in open_alarms(self._host.mirror).items():
             kind, _, node = name.partition("/")
             is_awaited = node in without_response if node else bool(unpolled)
-            ends_itself = node == alarm.by and poller.is_old_release(node)
+            ends_itself = node == alarm.by and self._poller.is_old_release(node)
             if isinstance(self._host.checks.get(kind), NodeCheck) and (is_awaited or ends_itself):
                 unsure.add(name)
         return unsure
 
     def _is_responsible(self, kind: str) -> bool | None:
         """Return whether this server raises and ends this kind of alarm; None if any server may."""
-        host = self._host
-        check = host.checks.get(kind)
+        check = self._host.checks.get(kind)
         if check is None or check.raised_by is RaisedBy.ANY_SERVER:
             return None
-        if check.raised_by is RaisedBy.LEADER_OR_DEPUTY and self._poller.is_old_release(host.leader() or ""):
+        if check.raised_by is RaisedBy.LEADER_OR_DEPUTY and self._poller.is_old_release(self._host.leader() or ""):
             # A leader of an old release doesn't poll the nodes, so the first up-to-date server stands in.
-            return self._name == min(
-                name for name in self._live_nodes(servers=True) if not self._poller.is_old_release(name)
-            )
-        return host.is_leader()
+            return self._name == min(name for name in self._live_servers() if not self._poller.is_old_release(name))
+        return self._host.is_leader()
 
-    def _live_nodes(self, *, servers: bool) -> set[str]:
-        """Return the names of the live nodes, or with `servers` only of the live servers."""
-        nodes = self._host.nodes()
-        names = {node.name for node in nodes if node.is_alive and (not servers or node.is_server)}
-        return names | {self._name}
+    def _live_nodes(self) -> set[str]:
+        return {node.name for node in self._host.nodes() if node.is_alive} | {self._name}
+
+    def _live_servers(self) -> set[str]:
+        return {node.name for node in self._host.nodes() if node.is_alive and node.is_server} | {self._name}

@@ -1,2 +1,1 @@
-"""The output processors, which forward each execution's output as the job's `processors` say. They run on the
-leader."""
+"""The output processors, which run on the leader and forward each execution's output as the job's `processors` say."""

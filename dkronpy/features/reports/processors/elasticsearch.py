@@ -28,14 +28,15 @@ class ElasticsearchConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=Tru
 async def store_document(options: ElasticsearchProcessorConfig, result: ProcessorInput) -> str:
     """Store the document, and return a note that replaces the output. Raises DeliveryError and HistoryError."""
     execution = result.execution
-    config = await read_config_entry("elasticsearch", options.config, ElasticsearchConfig) if options.config else None
     urls = options.urls
     index = options.index
     login = None
-    if config is not None:
+    if options.config:
+        config = await read_config_entry("elasticsearch", options.config, ElasticsearchConfig)
         date = TemplateTime(execution.finished or execution.group).format(config.index_date_format)
         try:
-            urls, index = parse_urls(config.url), check_index(f"{config.index}-{date}" if date else config.index)
+            urls = parse_urls(config.url)
+            index = check_index(f"{config.index}-{date}" if date else config.index)
         except ValueError as error:
             raise DeliveryError(f"dkron-processor-elasticsearch.yml: {options.config}: {error}") from None
         login = (config.username, config.password) if config.username else None

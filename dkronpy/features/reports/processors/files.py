@@ -9,7 +9,6 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote
 
-from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.options.processors import FilesProcessorConfig
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.reports.processors.result import ProcessorInput
@@ -20,7 +19,8 @@ from dkronpy.util.threads import DaemonThreadPool
 async def write_to_file(options: FilesProcessorConfig, result: ProcessorInput) -> str:
     """Write the file and return its path, which replaces the output in the run history. The file only appears once it
     is complete and durable. Raises DeliveryError and HistoryError."""
-    path = Path(options.log_dir, file_name(result.execution))
+    # The execution's id contains the node's name, in which separators must be encoded.
+    path = Path(options.log_dir, f"{result.execution.job}-{quote(result.execution.id, safe='')}.log")
     draft = path.with_name(f".{uuid.uuid4().hex}.tmp")
     # A single thread keeps the steps in order, so the draft is removed last even if an earlier step hangs.
     thread = DaemonThreadPool(f"the directory {path.parent}")
@@ -35,11 +35,6 @@ async def write_to_file(options: FilesProcessorConfig, result: ProcessorInput) -
     finally:
         await asyncio.wait([asyncio.wrap_future(thread.submit(_remove, draft))], timeout=1)
     return str(path)
-
-
-def file_name(execution: Execution) -> str:
-    """Return a name that no other execution has. Separators in the node's name are encoded."""
-    return f"{execution.job}-{quote(execution.id, safe='')}.log"
 
 
 def _create(draft: Path) -> None:

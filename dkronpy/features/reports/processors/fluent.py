@@ -41,7 +41,7 @@ async def send_to_fluent(result: ProcessorInput) -> str:
         try:
             async for text in result.text(_MAX_RECORD_CHARS):
                 async with asyncio.timeout(TIMEOUT_SECONDS):
-                    await _send(reader, writer, os.environ.get("FLUENTBIT_TAG", "") or "dkron", result.execution, text)
+                    await _send(reader, writer, result.execution, text)
         finally:
             writer.close()
     except TimeoutError:
@@ -51,9 +51,7 @@ async def send_to_fluent(result: ProcessorInput) -> str:
     return "Output sent to Fluent"
 
 
-async def _send(
-    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, tag: str, execution: Execution, text: str
-) -> None:
+async def _send(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, execution: Execution, text: str) -> None:
     """Send a record, and wait until it is acknowledged. Raises OSError and msgspec.DecodeError."""
     seconds, ns = divmod(execution.finished or execution.group, SECOND)
     time = msgspec.msgpack.Ext(_EVENT_TIME_EXT_TYPE, struct.pack(">II", seconds, ns))
@@ -64,6 +62,7 @@ async def _send(
         "success": execution.success,
         "message": text,
     }
+    tag = os.environ.get("FLUENTBIT_TAG", "") or "dkron"
     chunk = uuid.uuid4().hex
     writer.write(msgspec.msgpack.encode([tag, [[time, record]], {"chunk": chunk, "size": 1}]))
     await writer.drain()

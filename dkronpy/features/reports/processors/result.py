@@ -83,10 +83,8 @@ class LongOutputBuffer:
         """Buffer each output whose beginning the history will drop when it writes `chunks`. Raises HistoryError."""
         limit = self._history.output_limit
         keys = {_key(chunk) for chunk in chunks if chunk.offset + len(chunk.data) > limit(chunk.job)}
-        long = {
-            key: [chunk for chunk in chunks if _key(chunk) == key] for key in keys - self._lost if self._is_needed(key)
-        }
-        for key, added in long.items():
+        for key in [key for key in keys - self._lost if self._is_needed(key)]:
+            added = [chunk for chunk in chunks if _key(chunk) == key]
             try:
                 buffer = self._buffers.get(key) or await self._start_buffer(key, added[0].offset)
                 for chunk in added:
@@ -103,10 +101,10 @@ class LongOutputBuffer:
         buffer = _LongOutput(self._directory)
         position = 0
         try:
-            while (
-                position < end
-                and (piece := await self._history.read_output(*key, offset=position, limit=READ_CHUNK_BYTES)).data
-            ):
+            while position < end:
+                piece = await self._history.read_output(*key, offset=position, limit=READ_CHUNK_BYTES)
+                if not piece.data:
+                    break
                 await asyncio.to_thread(buffer.write, piece.start, piece.data)
                 position = piece.start + len(piece.data)
         except BaseException:
@@ -116,7 +114,7 @@ class LongOutputBuffer:
         return buffer
 
     async def read(self, key: ExecutionKey, offset: int, limit: int) -> StoredOutput:
-        """Return a part of an output, as `History.output` does. Raises HistoryError."""
+        """Return a part of an output, as `History.read_output` does. Raises HistoryError."""
         if key in self._buffers:
             return await asyncio.to_thread(self._buffers[key].read, offset, limit)
         return await self._history.read_output(*key, offset=offset, limit=limit)
@@ -224,8 +222,7 @@ async def write_execution_message(result: ProcessorInput) -> AlertMessage:
     return AlertMessage(f"{job.name} failed on {execution.node}{why}", Tone.BAD, (section,))
 
 
-# ---- The servers' files `dkron-processor-NAME.yml`, as in Dkron's paid edition: named entries with addresses and
-# secrets.
+# ---- The files `dkron-processor-NAME.yml`, as in Dkron's paid edition: named entries with addresses and secrets.
 
 T = TypeVar("T")
 _FILE_THREADS: Final = DaemonThreadPool("the files of processors")
@@ -255,14 +252,9 @@ def _read_entry(processor: str, name: str, kind: type[T]) -> T:
     if entry is None:
         raise DeliveryError(f"{path} has no entry {name!r}: add it on every server, or name another one in the job")
     try:
-        return msgspec.convert(_stringify_values(entry), kind, strict=False)
+        if isinstance(entry, dict):  # as text, a value fits any field, such as a password that consists of digits
+            values = cast("dict[str, object]", entry).items()
+            entry = {key: scalar_text(value) for key, value in values if value is not None}
+        return msgspec.convert(entry, kind, strict=False)
     except ValueError as error:  # includes msgspec.ValidationError
         raise DeliveryError(f"{path}: {name}: {error}") from None
-
-
-def _stringify_values(entry: object) -> object:
-    """Return an entry with all values as text. Raises ValueError."""
-    if not isinstance(entry, dict):
-        return entry
-    values = cast("dict[str, object]", entry).items()
-    return {key: scalar_text(value) for key, value in values if value is not None}

@@ -1,7 +1,6 @@
 """Runs a job's output processors after an execution. Each processor forwards the output to a file or a service.
 
-Unless its `forward` option is set, a processor's note, such as "Output in syslog", then replaces the output in the run
-history."""
+Unless its `forward` option is set, a note such as "Output in syslog" then replaces the output in the run history."""
 
 from __future__ import annotations
 
@@ -9,6 +8,7 @@ import asyncio
 import logging
 import tempfile
 from collections.abc import Callable
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 
@@ -16,18 +16,7 @@ from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.options.processors import (
-    ElasticsearchProcessorConfig,
-    EmailProcessorConfig,
-    FilesProcessorConfig,
-    FluentProcessorConfig,
-    LogProcessorConfig,
-    PluginProcessorConfig,
-    ProcessorConfig,
-    SlackProcessorConfig,
-    SyslogProcessorConfig,
-    parse_processor,
-)
+from dkronpy.core.options import processors
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.mail import Mailer
@@ -51,7 +40,7 @@ log = logging.getLogger(__name__)
 _MAX_ERROR_CHARS = 500
 
 
-async def run_plugin_processor(processor: PluginProcessorConfig, result: ProcessorInput) -> str:
+async def run_plugin_processor(config: processors.PluginProcessorConfig, result: ProcessorInput) -> str:
     """Run a processor from another Python package, and return its note or "". Raises DeliveryError and HistoryError."""
     execution = result.execution
     subject = {
@@ -71,9 +60,7 @@ async def run_plugin_processor(processor: PluginProcessorConfig, result: Process
             async for piece in result.output():
                 await asyncio.to_thread(file.write, piece)
             file.seek(0)
-            task = Task(
-                "processor", processor.name, processor.options, subject, processor.timeout_seconds, file.fileno()
-            )
+            task = Task("processor", config.name, config.options, subject, config.timeout_seconds, file.fileno())
             return await work(task, file)
     except Failed as error:
         raise DeliveryError(to_single_line(str(error), _MAX_ERROR_CHARS)) from None
@@ -85,21 +72,17 @@ def _to_datetime(ns: TimeNs | None) -> datetime | None:
     return None if ns is None else datetime.fromtimestamp(ns / SECOND, UTC)
 
 
+@dataclass(eq=False, repr=False)
 class ProcessorRunner:
-    """Runs processors. `sender` returns the object that limits and retries the deliveries of a processor. `is_needed`
-    returns whether an execution's processors have yet to run."""
+    _history: History
+    _settings: Callable[[], Settings]
+    _sender: Callable[[str], ReportSender]
+    """Returns the object that limits and retries the deliveries of a processor."""
+    _is_needed: Callable[[ExecutionKey], bool]
+    """Returns whether an execution's processors have yet to run."""
 
-    def __init__(
-        self,
-        history: History,
-        settings: Callable[[], Settings],
-        sender: Callable[[str], ReportSender],
-        is_needed: Callable[[ExecutionKey], bool],
-    ) -> None:
-        self._history = history
-        self._settings = settings
-        self._sender = sender
-        self._long_outputs = LongOutputBuffer(history, settings().data_dir, is_needed)
+    def __post_init__(self) -> None:
+        self._long_outputs = LongOutputBuffer(self._history, self._settings().data_dir, self._is_needed)
         self.buffer_output = self._long_outputs.keep
         """The leader must call this with all output before the history writes it."""
         self._mailer = Mailer()
@@ -124,7 +107,7 @@ class ProcessorRunner:
 
     async def _run(self, name: str, result: ProcessorInput) -> str | None:
         """Run one processor. Return the text that replaces the output, "" if it may stay, or None after a failure."""
-        processor, problems = parse_processor(name, result.job.processors[name])
+        processor, problems = processors.parse_processor(name, result.job.processors[name])
         job = result.job
         if problems and self._warned.get((job.name, name)) != job.since:
             self._warned[job.name, name] = job.since
@@ -132,41 +115,37 @@ class ProcessorRunner:
                 log.warning("%s: %s", field, problem, extra=result.log_fields)
         if processor is None:
             return None
-        if (
-            isinstance(processor, EmailProcessorConfig | SlackProcessorConfig)
-            and result.execution.success
-            and not processor.on_success
-        ):
+        sends_message = isinstance(processor, processors.EmailProcessorConfig | processors.SlackProcessorConfig)
+        if sends_message and result.execution.success and not processor.on_success:
             return ""
 
         async def load() -> ProcessorInput:
             return result
 
         # There is no overall timeout, because a long output takes time. Each processor limits its own steps.
-        send = partial(self._process, processor)
-        return await self._sender(name).deliver(result.execution, load, send, timeout=None)
+        return await self._sender(name).deliver(result.execution, load, partial(self._process, processor))
 
-    async def _process(self, processor: ProcessorConfig, result: ProcessorInput) -> str:
+    async def _process(self, processor: processors.ProcessorConfig, result: ProcessorInput) -> str:
         """Raises DeliveryError."""
         try:
             match processor:
-                case EmailProcessorConfig():
+                case processors.EmailProcessorConfig():
                     await send_mail(processor, result, self._mailer)
                     return ""
-                case SlackProcessorConfig():
+                case processors.SlackProcessorConfig():
                     await send_to_slack(processor, result)
                     return ""
-                case LogProcessorConfig():
+                case processors.LogProcessorConfig():
                     note = await write_to_log(result)
-                case FilesProcessorConfig():
+                case processors.FilesProcessorConfig():
                     note = await write_to_file(processor, result)
-                case SyslogProcessorConfig():
+                case processors.SyslogProcessorConfig():
                     note = await send_to_syslog(processor, result)
-                case FluentProcessorConfig():
+                case processors.FluentProcessorConfig():
                     note = await send_to_fluent(result)
-                case ElasticsearchProcessorConfig():
+                case processors.ElasticsearchProcessorConfig():
                     note = await store_document(processor, result)
-                case PluginProcessorConfig():
+                case processors.PluginProcessorConfig():
                     note = await run_plugin_processor(processor, result)
         except HistoryError as error:
             raise DeliveryError(f"the output can't be read: {error}") from None

@@ -49,9 +49,8 @@ async def connect_to_syslog(address: str) -> socket.socket:
         candidates = [(family, kind, endpoint) for family, *_, endpoint in addresses]
     else:
         paths = [address] if address else LOCAL_SOCKET_PATHS
-        candidates = [
-            (socket.AF_UNIX, kind, path) for path in paths for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)
-        ]
+        kinds = socket.SOCK_DGRAM, socket.SOCK_STREAM
+        candidates = [(socket.AF_UNIX, kind, path) for path in paths for kind in kinds]
     failure: OSError | None = None
     for candidate in candidates:
         try:
@@ -85,13 +84,9 @@ def local_header(priority: int = _PRIORITY, tag: str = _TAG) -> str:
     """Return the header that daemons expect on their own socket."""
     now = time.localtime()
     timestamp = f"{time.strftime('%b', now)} {now.tm_mday:2d} {time.strftime('%H:%M:%S', now)}"
-    return f"<{priority}>{timestamp} {_format_tag(tag)}"
+    return f"<{priority}>{timestamp} {tag}[{os.getpid()}]: "
 
 
 def _remote_header() -> str:
     now = datetime.now().astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
-    return f"<{_PRIORITY}>{now} {socket.gethostname()} {_format_tag(_TAG)}"
-
-
-def _format_tag(tag: str) -> str:
-    return f"{tag}[{os.getpid()}]: "
+    return f"<{_PRIORITY}>{now} {socket.gethostname()} {_TAG}[{os.getpid()}]: "

@@ -58,12 +58,11 @@ class NodeAvailability:
             return ()
         if not usual.alive:
             # If the job already has no node, that is not an effect of the change.
-            old_nodes = (
-                None if old is None or old.is_external or old.disabled or old.shadow else self._matching_nodes(old)
-            )
-            return (
-                (NodeShortage(0, END_OF_SCHEDULES_NS, Effect.NO_NODE),) if old_nodes is None or old_nodes.alive else ()
-            )
+            if old is not None and not (old.is_external or old.disabled or old.shadow):
+                old_nodes = self._matching_nodes(old)
+                if old_nodes is not None and not old_nodes.alive:
+                    return ()
+            return (NodeShortage(0, END_OF_SCHEDULES_NS, Effect.NO_NODE),)
         key = usual.limit, tuple(usual.alive)
         if key not in self._shortages:
             self._shortages[key] = self._during_absences(usual)
@@ -100,9 +99,8 @@ class NodeWaitPolicy(NamedTuple):
     @classmethod
     def of(cls, job: Job) -> NodeWaitPolicy:
         several = job.concurrency in _QUEUEING_POLICIES and job.catchup.policy is not CatchupPolicy.LATEST
-        return cls(
-            max_node_wait(job, readable_schedule(job), Trigger.SCHEDULE), MAX_FIRES_AWAITING_NODE if several else 1
-        )
+        max_wait = max_node_wait(job, readable_schedule(job), Trigger.SCHEDULE)
+        return cls(max_wait, MAX_FIRES_AWAITING_NODE if several else 1)
 
 
 def shortage_effects(

@@ -1,6 +1,6 @@
 """Compares the runs before and after a proposed change to jobs, calendars or nodes, as if every run succeeded at once.
 
-The what-if route uses this. A `Work` function yields often, so that its caller can let other tasks run."""
+The what-if route uses this. An `IncrementalWork` function yields often, so that other tasks can run."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from operator import attrgetter
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -18,21 +17,14 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.units import MINUTE, TimeNs
+from dkronpy.features.whatif.forecast import fire_series
 from dkronpy.features.whatif.forecast.absences import NodeAvailability, NodeShortage, NodeWaitPolicy, shortage_effects
-from dkronpy.features.whatif.forecast.fire_series import (
-    Effect,
-    EffectSummary,
-    FireSeries,
-    compare_series,
-    expand_series,
-    schedule_key,
-)
+from dkronpy.features.whatif.forecast.fire_series import Effect, EffectSummary, FireSeries, compare_series
 from dkronpy.util.work import IncrementalWork
 
 _HARMLESS_EFFECTS: Final = frozenset({Effect.ELSEWHERE, Effect.FEWER_NODES})
 """Effects on a run that its dependents don't notice."""
 _MINUTES_PER_YIELD: Final = 1440
-_get_time_limits: Final = attrgetter("starts_at", "expires_at", "blackouts")
 
 
 @dataclass(frozen=True)
@@ -53,7 +45,13 @@ class Scenario:
         # Identity is enough, because both scenarios share the record of a calendar that doesn't change.
         names = (*job.calendars, *self._global_calendars)
         calendars = frozenset(id(records[name]) for name in names if name in records)
-        return *_get_time_limits(job), calendars, job.timezone if calendars or job.blackouts else ""
+        return (
+            job.starts_at,
+            job.expires_at,
+            job.blackouts,
+            calendars,
+            job.timezone if calendars or job.blackouts else "",
+        )
 
     def dependency_key(self, name: str) -> Hashable:
         """Return a key for the conditions under which a job runs after its parents, or None if it never does."""
@@ -90,19 +88,19 @@ class BusyMinute(NamedTuple):
     after: int
 
 
+@dataclass(eq=False, repr=False)
 class ScenarioComparison:
     """Compares the runs in [start, end) before and after a change. Call `compare_jobs` first.
 
     If the time or the work limit runs out, `end` is moved earlier, so that all numbers are exact up to `end`."""
 
-    def __init__(
-        self, before: Scenario, after: Scenario, availability: NodeAvailability, start: TimeNs, end: TimeNs
-    ) -> None:
-        self._before = before
-        self._after = after
-        self._availability = availability
-        self._start = start
-        self.end = end
+    _before: Scenario
+    _after: Scenario
+    _availability: NodeAvailability
+    _start: TimeNs
+    end: TimeNs
+
+    def __post_init__(self) -> None:
         self._series_cache: dict[Hashable, FireSeries] = {}
         self._pairs: dict[str, tuple[FireSeries | None, FireSeries | None]] = {}
         """The scheduled times before and after the change, of each job that `compare_jobs` has examined."""
@@ -112,14 +110,9 @@ class ScenarioComparison:
         candidates: dict[str, tuple[NodeShortage, ...]] = {}
         for name in sorted(self._before.jobs.keys() | self._after.jobs.keys()):
             old = self._before.jobs.get(name)
-            new = self._after.jobs.get(name)
             shortages = self._shortages(name)
-            if (
-                shortages
-                or old is None
-                or old is not new
-                or self._before.exclusion_key(old) != self._after.exclusion_key(old)
-            ):
+            is_edited = old is None or old is not self._after.jobs.get(name)
+            if shortages or is_edited or self._before.exclusion_key(old) != self._after.exclusion_key(old):
                 pair = self._pairs[name] = self._get_series(self._before, name), self._get_series(self._after, name)
                 if pair[0] is not pair[1] or (shortages and pair[1] is not None):
                     candidates[name] = shortages
@@ -129,7 +122,7 @@ class ScenarioComparison:
         all_series = Counter(series for pair in pairs for series in pair if series is not None)
         for series, readers in all_series.items():
             series.comparison_count = readers
-        self.end = max(self._start, (yield from expand_series(all_series, self.end, has_time_left)))
+        self.end = max(self._start, (yield from fire_series.expand_series(all_series, self.end, has_time_left)))
         compared: dict[tuple[FireSeries | None, FireSeries | None], EffectSummary] = {}
         for old, new in pairs:
             compared[old, new] = EffectSummary() if old is new else (yield from compare_series(old, new, self.end))
@@ -152,7 +145,7 @@ class ScenarioComparison:
     def find_affected_dependents(self, changed: Sequence[ChangedRuns]) -> IncrementalWork[list[AffectedDependent]]:
         """Return the jobs that would run differently after their parents, by name."""
         children = defaultdict[str, list[str]](list)
-        direct_effects: dict[str, tuple[bool, Effect | None]] = {}
+        own_effects: dict[str, tuple[bool, Effect | None]] = {}
         for name in self._before.jobs.keys() | self._after.jobs.keys():
             trigger = self._after.dependency_key(name)
             effects = set[Effect]()
@@ -161,12 +154,10 @@ class ScenarioComparison:
                     children[parent].append(name)
                 effects = {each.effect for each in self._shortages(name) if each.start < self.end}
             if (differs := trigger != self._before.dependency_key(name)) or effects:
-                direct_effects[name] = differs, max(effects, key=[*Effect].index, default=None)
+                own_effects[name] = differs, max(effects, key=[*Effect].index, default=None)
             yield
         queue = [job.name for job in changed if job.effects.counts.keys() - _HARMLESS_EFFECTS]
-        queue += [
-            name for name, (differs, effect) in direct_effects.items() if differs or effect not in _HARMLESS_EFFECTS
-        ]
+        queue += [name for name, (edited, effect) in own_effects.items() if edited or effect not in _HARMLESS_EFFECTS]
         reached = set(queue)
         parents = defaultdict[str, set[str]](set)
         # The list grows during the loop, which makes this a breadth-first search.
@@ -178,8 +169,8 @@ class ScenarioComparison:
                     queue.append(name)
             yield
         affected: list[AffectedDependent] = []
-        for name in sorted(direct_effects.keys() | parents.keys()):
-            affected.append(AffectedDependent(name, sorted(parents[name]), *direct_effects.get(name, (False, None))))
+        for name in sorted(own_effects.keys() | parents.keys()):
+            affected.append(AffectedDependent(name, sorted(parents[name]), *own_effects.get(name, (False, None))))
             yield
         return affected
 
@@ -196,7 +187,7 @@ class ScenarioComparison:
             yield
         all_series = self._series_cache.values()
         unexpanded = (series for series in all_series if not series.comparison_count)
-        end = max(self._start, (yield from expand_series(unexpanded, self.end, has_time_left)))
+        end = max(self._start, (yield from fire_series.expand_series(unexpanded, self.end, has_time_left)))
         first = self._start // MINUTE
         minutes = (end - 1) // MINUTE + 1 - first
         loads = [0] * minutes, [0] * minutes
@@ -235,7 +226,7 @@ class ScenarioComparison:
             return None
         if job.ephemeral and (only := scenario.exclusions.next_fire(job, schedule, self._start - 1)) is not None:
             job = replace(job, expires_at=only)
-        key = schedule_key(schedule), scenario.exclusion_key(job)
+        key = fire_series.schedule_key(schedule), scenario.exclusion_key(job)
         if key not in self._series_cache:
             self._series_cache[key] = FireSeries(job, schedule, scenario.exclusions, self._start, self.end)
         return self._series_cache[key]

@@ -1,6 +1,6 @@
 """Lists the *fires* (scheduled times) of a job over a period, and compares them for two versions of the job.
 
-The what-if forecast uses this. A `Work` function yields often, so that its caller can let other tasks run."""
+The what-if forecast uses this. An `IncrementalWork` function yields often, so that other tasks can run."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class FireSeries:
         self.is_dense = self.is_dense or total - self._totals[-2] > 1
 
     def count(self, index: int) -> int:
-        """Return the number of fires in the minute of `firsts[index]`."""
+        """Return the number of fires in the minute of `first_fires[index]`."""
         return self._totals[index + 1] - self._totals[index]
 
     def count_before(self, time: TimeNs) -> int:
@@ -222,7 +222,7 @@ def _match_minutes(
             new_index += 1
         else:
             yield old_index, new_index
-            old_index = old_index + 1
-            new_index = new_index + 1
+            old_index += 1
+            new_index += 1
     yield from ((index, None) for index in range(old_index, last_old + 1))
     yield from ((None, index) for index in range(new_index, last_new + 1))

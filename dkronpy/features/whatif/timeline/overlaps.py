@@ -1,5 +1,4 @@
-"""Finds the times in which a *track* (a row of the timeline: a job, node or concurrency group) has more runs than
-slots."""
+"""Finds when a *track* (a row of the timeline: a job, node or concurrency group) has more runs than slots."""
 
 from __future__ import annotations
 
@@ -10,25 +9,17 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import IntervalSchedule, ShiftedSchedule
 from dkronpy.core.schedule.cron import CronSchedule
 from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs
-from dkronpy.features.whatif.timeline.tracks import (
-    COMING_STATE,
-    POSSIBLE_STATE,
-    RunInterval,
-    TimelineBuilder,
-    Track,
-    TrackKind,
-)
+from dkronpy.features.whatif.timeline.tracks import COMING_STATE, RunInterval, TimelineBuilder, Track, TrackKind
 from dkronpy.util.work import IncrementalWork
 
 MIN_OVERLAP_NS: Final = {TrackKind.JOB: SECOND, TrackKind.GROUP: SECOND, TrackKind.NODE: MINUTE}
 """Shorter overlaps are ignored. An overlap on a node makes no run wait, so it only matters if it is long."""
-_IDLE_STATES: Final = frozenset({POSSIBLE_STATE, State.QUEUED, State.SKIPPED, State.MISSED})
 
 # ---- On one track.
 
@@ -60,9 +51,10 @@ def find_overlap_periods(
 
     for interval in intervals:
         yield
-        if interval.state in _IDLE_STATES or interval.count > 1 or interval.end - interval.start < shortest:
+        # An interval with a count above 1 stands for several fires, not for the time that one run takes.
+        if not interval.takes_slot or interval.count > 1 or interval.end - interval.start < shortest:
             continue
-        if interval.start < busy_until.get(interval.job, 0) and _should_count_once(track, interval, jobs[interval.job]):
+        if interval.start < busy_until.get(interval.job, 0) and _is_ignored(track, interval, jobs[interval.job]):
             continue
         busy_until[interval.job] = interval.end
         end_until(interval.start)
@@ -75,7 +67,7 @@ def find_overlap_periods(
     return [period for period in periods if period.end - period.cause.start >= shortest]
 
 
-def _should_count_once(track: Track, interval: RunInterval, job: Job) -> bool:
+def _is_ignored(track: Track, interval: RunInterval, job: Job) -> bool:
     """Return whether to ignore a run that overlaps another run of its job. The job's own track shows that overlap."""
     if track.kind is TrackKind.GROUP:
         return interval.state == COMING_STATE and not job.may_overlap
@@ -99,7 +91,7 @@ def find_future_overlaps(
     """Return the overlaps in [start, end) that involve a job in `names`, and the time from which the result may be
     incomplete. Overlaps that make runs wait come first, and then the earliest."""
     tracks = yield from _candidate_tracks(timeline, names)
-    forecast = yield from timeline.forecast(tracks, start, end, 1)
+    forecast = yield from timeline.forecast(tracks, start, end, unit=1)  # a unit of 1 ns merges no fires
     runs: dict[str, list[Execution]] = {}
     for run in in_flight:
         runs.setdefault(run.job, []).append(run)
@@ -118,9 +110,8 @@ def find_future_overlaps(
                 if len(overlap.tracks) == 1:
                     overlap.periods.append(period)
             yield
-    ordered = sorted(
-        overlaps.values(), key=lambda each: (each.tracks[0].kind is TrackKind.NODE, each.periods[0].cause.start)
-    )
+    ordered = sorted(overlaps.values(), key=lambda overlap: overlap.periods[0].cause.start)
+    ordered.sort(key=lambda overlap: overlap.tracks[0].kind is TrackKind.NODE)
     return ordered, min(forecast.truncated_at.values(), default=None)
 
 

@@ -19,8 +19,8 @@ def reschedule(job: Job, fire: TimeNs, to: TimeNs) -> Job:
         raise ScheduleError("the job has no fire at that time: choose one of its next fires", "fire")
     # A job's `spread` shifts all its fires, but the text of its schedule has the unshifted times.
     spread = schedule.shift if job.spread and isinstance(schedule, ShiftedSchedule) else 0
-    fire = fire - spread
-    to = to - spread
+    fire -= spread
+    to -= spread
     name = job.hash_id or job.name
 
     def rewrite(text: str, timezone: str) -> str:

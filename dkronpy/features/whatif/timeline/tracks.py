@@ -1,6 +1,6 @@
 """Builds the *tracks* (rows) of the timeline, with the intervals of past runs and of future *fires* (scheduled times).
 
-A `Work` function yields often, so that its caller can let other tasks run."""
+An `IncrementalWork` function yields often, so that its caller can let other tasks run."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
@@ -67,6 +68,10 @@ class RunInterval(msgspec.Struct, frozen=True, gc=False):
     count: int = 1
     run: Execution | None = None
 
+    @property
+    def takes_slot(self) -> bool:
+        return self.state not in (POSSIBLE_STATE, State.QUEUED, State.SKIPPED, State.MISSED)
+
 
 class FireForecast(NamedTuple):
     """The future fires by job. `truncated_at` has the time from which a job's fires are missing, due to work limits."""
@@ -78,9 +83,7 @@ class FireForecast(NamedTuple):
         intervals: list[RunInterval] = []
         for name, is_certain in track.jobs.items():
             fires = self.fires.get(name, ())
-            intervals += (
-                fires if is_certain else [msgspec.structs.replace(each, state=POSSIBLE_STATE) for each in fires]
-            )
+            intervals += fires if is_certain else [replace(each, state=POSSIBLE_STATE) for each in fires]
             yield
         return intervals
 
@@ -175,9 +178,8 @@ class TimelineBuilder:
         if not (arithmetic := schedule.has_fast_count):
             unit = min(unit, MINUTE)
         usual = self.expected_duration(job.name)
-        for fire, count in count_fires_by_interval(
-            job, schedule, self.exclusions, max(start - usual, self.now + 1), end, unit
-        ):
+        since = max(start - usual, self.now + 1)
+        for fire, count in count_fires_by_interval(job, schedule, self.exclusions, since, end, unit):
             stop = max(fire + usual, fire - fire % unit + unit if count > 1 else fire)
             yield RunInterval(fire, stop, job.name, COMING_STATE, count), 1 if arithmetic else max(count, 1)
 
@@ -193,7 +195,7 @@ class TimelineBuilder:
                     worst = min(interval, other, key=lambda each: _STATES_WORST_FIRST.index(each.state))
                     start = min(interval.start, other.start)
                     end = max(interval.end, other.end)
-                    interval = msgspec.structs.replace(worst, start=start, end=end)
+                    interval = replace(worst, start=start, end=end)
                 attempts[key] = interval
             yield
         return [*attempts.values()]

@@ -1,11 +1,10 @@
 """Defines the interface of transports, which deliver messages. Each kind of channel in
-`features/alerts/model/channel_kinds.py` has a module of its name here, which exports its class as `TRANSPORT`."""
+`features/alerts/model/channel_kinds.py` has a module of its name here, with a subclass of `ChannelTransport`."""
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from enum import IntEnum
-from functools import cache
 from importlib import import_module
 from typing import Any, ClassVar, NamedTuple
 
@@ -16,6 +15,8 @@ from dkronpy.features.alerts.messages.message import AlertMessage
 from dkronpy.features.alerts.messages.writing import build_payload
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import NotificationSubject
+
+_TRANSPORTS_BY_KIND: dict[str, type[ChannelTransport]] = {}
 
 
 class Severity(IntEnum):
@@ -51,10 +52,14 @@ class OutgoingMessage(NamedTuple):
 
 
 class ChannelTransport(ABC):
-    """Delivers to all channels of one kind. A server has one instance, which can keep state between attempts."""
+    """Delivers to all channels of one `kind`. A server has one instance, which can keep state between attempts."""
 
     timeout_seconds: ClassVar[float | None] = 60.0
     """The time limit of one attempt. None means that the transport limits each of its steps itself."""
+
+    def __init_subclass__(cls, kind: str = "") -> None:
+        if kind:
+            _TRANSPORTS_BY_KIND[kind] = cls
 
     @abstractmethod
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
@@ -71,6 +76,6 @@ class ChannelTransport(ABC):
         """Raise SpecError if a channel that is about to be stored could never deliver `sample`. Nothing is sent."""
 
 
-@cache
 def transport_class(kind: str) -> type[ChannelTransport]:
-    return import_module(f"{__name__}.{kind}").TRANSPORT
+    import_module(f"{__name__}.{kind}")  # defining the subclass registers it
+    return _TRANSPORTS_BY_KIND[kind]

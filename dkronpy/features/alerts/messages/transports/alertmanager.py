@@ -24,6 +24,7 @@ from dkronpy.features.alerts.messages.transports.incidents import Incident, Inci
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.util.plain_text import to_single_line
 
+_ALERT_NAMES: Final = {OutageKind.TEST: "DkronTest", OutageKind.FAULT: "DkronFault"}
 _SEVERITY_LABELS: Final = {Severity.HIGH: "critical", Severity.NORMAL: "warning", Severity.LOW: "info"}
 _OPEN_ALERT_LIFETIME_NS: Final = 3650 * DAY
 """Without an end time, Alertmanager would resolve an alert that is not repeated within minutes."""
@@ -88,14 +89,11 @@ class AlertmanagerApi(IncidentApi):
 def _build_alert(incident: Incident, lifetime: DurationNs, renewed: str = "") -> _Alert:
     subject = incident.subject
     now = incident.facts.now
-    of_job = subject.outage.concerns_job
     labels = {
-        "alertname": {OutageKind.TEST: "DkronTest", OutageKind.FAULT: "DkronFault"}.get(
-            subject.outage.problem, "DkronJob"
-        ),
+        "alertname": _ALERT_NAMES.get(subject.outage.problem, "DkronJob"),
         "dkron_key": incident.key,
         "severity": _SEVERITY_LABELS[incident.severity],
-        "job_name": subject.name if of_job else "",
+        "job_name": subject.name if subject.outage.concerns_job else "",
         "owner": to_single_line(subject.owner),
         "renewed": renewed,
     }
@@ -110,14 +108,10 @@ def _build_alert(incident: Incident, lifetime: DurationNs, renewed: str = "") ->
 
 def _end_alert(alert: _Alert, incident: Incident) -> _Alert:
     end = min(incident.subject.ended or incident.facts.now, incident.facts.now - _MAX_CLOCK_SKEW_NS)
-    return replace(
-        alert, starts_at=format_rfc3339(min(parse_rfc3339(alert.starts_at), end)), ends_at=format_rfc3339(end)
-    )
+    start = min(parse_rfc3339(alert.starts_at), end)
+    return replace(alert, starts_at=format_rfc3339(start), ends_at=format_rfc3339(end))
 
 
-class AlertmanagerTransport(IncidentTransport):
+class AlertmanagerTransport(IncidentTransport, kind="alertmanager"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         await self.send_events(AlertmanagerApi(channel.alertmanager), outgoing)
-
-
-TRANSPORT: Final = AlertmanagerTransport

@@ -32,24 +32,21 @@ DELIVERY_TIMEOUT_SECONDS: Final = 35.0
 _THREADS: Final = DaemonThreadPool("Apprise", 200)
 
 
-class AppriseTransport(IncidentTransport):
+class AppriseTransport(IncidentTransport, kind="apprise"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         # The channel's URL may list several services. A failure of one must not keep the message from the others.
         url = channel.apprise
         errors = list[DeliveryError]()
         for index, service in enumerate(await _in_thread(url, lambda: _parse_services(url))):
             try:
-                await self._deliver(url, service, outgoing._replace(id=f"{outgoing.id}-{index}"))
+                if build_api := _INCIDENT_API_BUILDERS.get(type(service).__name__):
+                    await self.send_events(build_api(service), outgoing._replace(id=f"{outgoing.id}-{index}"))
+                else:
+                    await _in_thread(url, partial(_send, url, service, outgoing.message))
             except DeliveryError as error:
                 errors.append(error)
         if errors:
             raise errors[0]
-
-    async def _deliver(self, url: str, service: Any, outgoing: OutgoingMessage) -> None:
-        if build_api := _INCIDENT_API_BUILDERS.get(type(service).__name__):
-            await self.send_events(build_api(service), outgoing)
-        else:
-            await _in_thread(url, lambda: _send(url, service, outgoing.message))
 
     @staticmethod
     def find_setup_problem(channel: Channel, settings: Settings) -> str:
@@ -57,8 +54,6 @@ class AppriseTransport(IncidentTransport):
             return "Apprise is not installed on this server: pip install 'dkronpy[apprise]'"
         return ""
 
-
-TRANSPORT: Final = AppriseTransport
 
 # ---- Calls Apprise, which blocks.
 
@@ -69,9 +64,8 @@ async def _in_thread(url: str, work: Callable[[], _Result]) -> _Result:
         async with asyncio.timeout(DELIVERY_TIMEOUT_SECONDS):
             return await _THREADS.run(work)
     except TimeoutError:
-        raise DeliveryError(
-            f"{_service_label(url)} did not take the message within {DELIVERY_TIMEOUT_SECONDS:.0f} seconds"
-        ) from None
+        limit = f"{DELIVERY_TIMEOUT_SECONDS:.0f} seconds"
+        raise DeliveryError(f"{_service_label(url)} did not take the message within {limit}") from None
 
 
 def _service_label(url: str) -> str:
@@ -105,7 +99,6 @@ def _parse_services(url: str) -> list[Any]:
 
 
 def _send(url: str, service: Any, message: AlertMessage) -> None:
-    """Send the message as plain text."""
     import apprise
 
     text = shorten_to_fit(message, lambda version: _render_text(service, version), lambda text: _fits(service, text))
@@ -117,10 +110,8 @@ def _send(url: str, service: Any, message: AlertMessage) -> None:
         notify_type=apprise.NotifyType.SUCCESS if good else apprise.NotifyType.FAILURE,
     )
     if not result:
-        why = "; ".join(entry.message for entry in result.logs())
-        raise DeliveryError(
-            f"{_service_label(url)} did not take the message{quote_response(why, [url.partition('://')[2]])}"
-        )
+        why = quote_response("; ".join(entry.message for entry in result.logs()), [url.partition("://")[2]])
+        raise DeliveryError(f"{_service_label(url)} did not take the message{why}")
 
 
 # ---- Keeps to the lengths that Apprise knows for each service.
@@ -152,6 +143,7 @@ def _fits(service: Any, text: _AppriseText) -> bool:
 
 
 def _build_pagerduty_api(service: Any) -> IncidentApi:
+    # "Apprise" and "Notification" are Apprise's defaults, which must not replace our own values.
     options = {
         "source": service.source != "Apprise" and service.source,
         "component": service.component != "Notification" and service.component,

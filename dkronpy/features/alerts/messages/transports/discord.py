@@ -29,7 +29,7 @@ _QUERY_PARAMETERS: Final = {"wait": "true", "with_components": "true"}
 _MARKDOWN: Final = Markdown()
 
 
-class DiscordTransport(ChannelTransport):
+class DiscordTransport(ChannelTransport, kind="discord"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         parts = urlsplit(channel.discord)
         url = parts._replace(query=urlencode(dict(parse_qsl(parts.query)) | _QUERY_PARAMETERS)).geturl()
@@ -39,9 +39,6 @@ class DiscordTransport(ChannelTransport):
             if "unknown webhook" in str(error).lower():  # Discord restricts clients that call deleted hooks
                 error.retry_after = math.inf
             raise
-
-
-TRANSPORT: Final = DiscordTransport
 
 
 def _build_body(message: AlertMessage) -> Json:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Iterator
 from hashlib import sha256
 from typing import Final, NamedTuple
 
@@ -44,9 +44,7 @@ class Incident(NamedTuple):
     def text(self) -> str:
         """The message's body. Mentions are disabled, because services forward the text to chats."""
         return shorten_to_fit(
-            self.message,
-            lambda message: defuse_markup(body_text(message)),
-            lambda text: utf16_length(text) <= _MAX_TEXT_CHARS,
+            self.message, lambda one: defuse_markup(body_text(one)), lambda text: utf16_length(text) <= _MAX_TEXT_CHARS
         )
 
     @property
@@ -80,9 +78,6 @@ class IncidentApi(ABC):
         """Open a test incident that closes again without a user's help."""
 
 
-_Operation = Callable[[Incident], Awaitable[None]]
-
-
 class IncidentTransport(ChannelTransport):
     """A transport that remembers which events of a message were delivered, so that a retry only sends the rest."""
 
@@ -113,22 +108,26 @@ async def _send(
     once, so a refused event blocks no other, and a service that is down gets only a few requests."""
     for job in jobs:
         try:
-            await _choose_operation(api, job.subject)(_build_incident(outgoing, job))
+            await _send_event(api, _build_incident(outgoing, job))
         except DeliveryError as error:
             return error
         delivered.add((job.subject.key, bool(job.subject.ended)))
     return None
 
 
-def _choose_operation(api: IncidentApi, subject: NotificationSubject) -> _Operation:
+async def _send_event(api: IncidentApi, incident: Incident) -> None:
+    subject = incident.subject
     if subject.outage.problem is OutageKind.TEST:
-        return api.test
-    # Resolve even an incident that seems never to have been opened: a failed attempt may have reached the service.
-    if subject.ended or subject.occasion is NotificationReason.CLOSED:
-        return api.resolve
-    if subject.occasion is NotificationReason.TAKEN:
-        return api.acknowledge
-    return api.renew if subject.anew or subject.occasion is NotificationReason.RETURNED else api.trigger
+        await api.test(incident)
+    elif subject.ended or subject.occasion is NotificationReason.CLOSED:
+        # Resolve even an incident that seems never to have been opened: a failed attempt may have reached the service.
+        await api.resolve(incident)
+    elif subject.occasion is NotificationReason.TAKEN:
+        await api.acknowledge(incident)
+    elif subject.anew or subject.occasion is NotificationReason.RETURNED:
+        await api.renew(incident)
+    else:
+        await api.trigger(incident)
 
 
 def _build_incident(outgoing: OutgoingMessage, job: SubjectFacts) -> Incident:

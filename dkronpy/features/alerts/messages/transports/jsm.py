@@ -20,10 +20,7 @@ class JsmApi(OpsgenieApi):
     regions: ClassVar[dict[str, str]] = REGION_URLS
 
 
-class JsmTransport(IncidentTransport):
+class JsmTransport(IncidentTransport, kind="jsm"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.jsm is not None
         await self.send_events(JsmApi(channel.jsm.key, channel.jsm.server), outgoing)
-
-
-TRANSPORT: Final = JsmTransport

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from dkronpy.cluster.config import Settings
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.mail import Mailer, choose_mail_server, choose_sender, compose_mail
@@ -11,7 +9,7 @@ from dkronpy.features.alerts.messages.transports import ChannelTransport, Outgoi
 from dkronpy.features.alerts.model.channel import Channel
 
 
-class MailTransport(ChannelTransport):
+class MailTransport(ChannelTransport, kind="mail"):
     timeout_seconds = None  # each SMTP command has its own timeout
 
     def __init__(self) -> None:
@@ -32,6 +30,3 @@ class MailTransport(ChannelTransport):
         except DeliveryError as error:
             return str(error)
         return ""
-
-
-TRANSPORT: Final = MailTransport

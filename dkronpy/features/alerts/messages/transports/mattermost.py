@@ -7,7 +7,7 @@ from typing import Final
 from dkronpy.cluster.config import Settings
 from dkronpy.features.alerts.messages.http import Json, json_size, post
 from dkronpy.features.alerts.messages.markup import Markdown
-from dkronpy.features.alerts.messages.message import AlertMessage, MessageSection
+from dkronpy.features.alerts.messages.message import AlertMessage
 from dkronpy.features.alerts.messages.shortening import shorten_to_fit
 from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage, Severity
 from dkronpy.features.alerts.model.channel import Channel
@@ -26,7 +26,7 @@ class _MattermostMarkdown(Markdown):
 _MARKUP: Final = _MattermostMarkdown()
 
 
-class MattermostTransport(ChannelTransport):
+class MattermostTransport(ChannelTransport, kind="mattermost"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         body = shorten_to_fit(outgoing.message, _build_body, lambda body: json_size(body) <= _MAX_BODY_BYTES)
         if outgoing.severity is Severity.HIGH:
@@ -34,21 +34,12 @@ class MattermostTransport(ChannelTransport):
         await post(channel.mattermost, body, "Mattermost")
 
 
-TRANSPORT: Final = MattermostTransport
-
-
 def _build_body(message: AlertMessage) -> Json:
-    attachments = [{"color": message.colour, **_build_attachment(section)} for section in message.sections]
+    attachments: list[Json] = []
+    for section in message.sections:
+        rows = ((label, _MARKUP.format_line(to_single_line(value))) for label, value in section.facts)
+        fields = [{"title": label, "value": value, "short": True} for label, value in rows]
+        attachments.append({"color": message.colour, "text": _MARKUP.format_section(section), "fields": fields})
     if message.notes:
         attachments.append({"text": "\n".join(map(_MARKUP.format_line, message.notes))})
     return {"text": f"#### {_MARKUP.format_line(message.title)}", "attachments": attachments}
-
-
-def _build_attachment(section: MessageSection) -> Json:
-    return {
-        "text": _MARKUP.format_section(section),
-        "fields": [
-            {"title": label, "value": _MARKUP.format_line(to_single_line(value)), "short": True}
-            for label, value in section.facts
-        ],
-    }

@@ -16,16 +16,13 @@ from dkronpy.plugins.process import work
 DELIVERY_TIMEOUT_SECONDS: Final = 50.0
 
 
-class PluginTransport(ChannelTransport):
+class PluginTransport(ChannelTransport, kind="notifier"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         if fault := find_notifier_problem(channel.notifier):
             raise DeliveryError(f"notifier {fault}")
+        task = Task("notifier", channel.notifier, channel.notifier_config, outgoing.as_json(), DELIVERY_TIMEOUT_SECONDS)
         try:
-            await work(
-                Task(
-                    "notifier", channel.notifier, channel.notifier_config, outgoing.as_json(), DELIVERY_TIMEOUT_SECONDS
-                )
-            )
+            await work(task)
         except Failed as error:
             secrets = split_secrets(channel)[1].values()
             why = quote_response(str(error), secrets, 500)
@@ -34,6 +31,3 @@ class PluginTransport(ChannelTransport):
     @staticmethod
     def find_setup_problem(channel: Channel, settings: Settings) -> str:
         return find_notifier_problem(channel.notifier)
-
-
-TRANSPORT: Final = PluginTransport

@@ -19,23 +19,16 @@ _MAX_BUTTONS: Final = 3
 _PRIORITIES: Final = {Severity.HIGH: 5, Severity.NORMAL: 3, Severity.LOW: 2}
 
 
-class NtfyTransport(ChannelTransport):
+class NtfyTransport(ChannelTransport, kind="ntfy"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.ntfy is not None
         parts = urlsplit(channel.ntfy.url)
         token = channel.ntfy.token
         root, _, topic = parts.path.rstrip("/").rpartition("/")
         body = shorten_to_fit(outgoing.message, _build_body, lambda body: json_size(body) <= MAX_BODY_BYTES)
-        await post(
-            parts._replace(path=f"{root}/").geturl(),
-            {**body, "topic": topic, "priority": _PRIORITIES[outgoing.severity]},
-            "ntfy",
-            authorization=token and f"Bearer {token}",
-            secrets=[topic, token],
-        )
-
-
-TRANSPORT: Final = NtfyTransport
+        body |= {"topic": topic, "priority": _PRIORITIES[outgoing.severity]}
+        url = parts._replace(path=f"{root}/").geturl()
+        await post(url, body, "ntfy", authorization=token and f"Bearer {token}", secrets=[topic, token])
 
 
 def _build_body(message: AlertMessage) -> Json:

@@ -11,15 +11,8 @@ from urllib.parse import quote
 import msgspec
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import (
-    DeliveryError,
-    Json,
-    ReceiverStatusError,
-    decode_response,
-    get,
-    post,
-    quote_response,
-)
+from dkronpy.features.alerts.messages import http
+from dkronpy.features.alerts.messages.http import DeliveryError, Json, ReceiverStatusError
 from dkronpy.features.alerts.messages.shortening import truncate
 from dkronpy.features.alerts.messages.transports import OutgoingMessage, Severity
 from dkronpy.features.alerts.messages.transports.incidents import Incident, IncidentApi, IncidentTransport
@@ -74,23 +67,20 @@ class OpsgenieApi(IncidentApi):
     async def test(self, incident: Incident) -> None:
         outcome = await self._wait_for(await self._create(incident))
         if outcome is not None and not outcome.is_success:
-            why = quote_response(outcome.status, [self.key])
-            raise DeliveryError(
-                f"{self.service} took the request, but made no alert: check the integration's rules{why}"
-            )
+            fix = f"check the integration's rules{http.quote_response(outcome.status, [self.key])}"
+            raise DeliveryError(f"{self.service} took the request, but made no alert: {fix}")
         await self._post_action("close", incident)
 
     async def _wait_for(self, response: bytes) -> _RequestOutcome | None:
         """Poll until a request has taken effect. Opsgenie works asynchronously, so the next request could overtake it.
         Return None if the outcome stays unknown, which is always the case for a key without read access."""
-        url = self._url(
-            f"/requests/{quote(decode_response(response, _AcceptedRequest, self.service).request_id, safe='')}"
-        )
+        request_id = http.decode_response(response, _AcceptedRequest, self.service).request_id
+        url = self._url(f"/requests/{quote(request_id, safe='')}")
         for delay in _POLL_DELAYS_SECONDS:
             await asyncio.sleep(delay)
             with suppress(ReceiverStatusError):
-                status = await get(url, self.service, authorization=f"GenieKey {self.key}", secrets=[self.key])
-                return decode_response(status, _RequestStatus, self.service).data
+                status = await http.get(url, self.service, authorization=f"GenieKey {self.key}", secrets=[self.key])
+                return http.decode_response(status, _RequestStatus, self.service).data
         return None
 
     async def _create(self, incident: Incident) -> bytes:
@@ -110,8 +100,8 @@ class OpsgenieApi(IncidentApi):
 
     async def _post(self, path: str, fields: Json) -> bytes:
         body = {"source": "dkron", **fields}
-        authorization = f"GenieKey {self.key}"
-        return await post(self._url(path), body, self.service, authorization=authorization, secrets=[self.key])
+        url = self._url(path)
+        return await http.post(url, body, self.service, authorization=f"GenieKey {self.key}", secrets=[self.key])
 
     def _url(self, path: str) -> str:
         server = self.regions.get(self.server or "us", self.server).rstrip("/").removesuffix("/v2/alerts")
@@ -123,10 +113,7 @@ def _alias(incident: Incident) -> str:
     return incident.key.replace("/", ":")
 
 
-class OpsgenieTransport(IncidentTransport):
+class OpsgenieTransport(IncidentTransport, kind="opsgenie"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.opsgenie is not None
         await self.send_events(OpsgenieApi(channel.opsgenie.key, channel.opsgenie.server), outgoing)
-
-
-TRANSPORT: Final = OpsgenieTransport

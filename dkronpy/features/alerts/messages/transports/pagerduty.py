@@ -63,10 +63,7 @@ class PagerDutyApi(IncidentApi):
         await post(f"{server}/v2/enqueue", event, "PagerDuty", secrets=[self.key])
 
 
-class PagerDutyTransport(IncidentTransport):
+class PagerDutyTransport(IncidentTransport, kind="pagerduty"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.pagerduty is not None
         await self.send_events(PagerDutyApi(channel.pagerduty.key, channel.pagerduty.server), outgoing)
-
-
-TRANSPORT: Final = PagerDutyTransport

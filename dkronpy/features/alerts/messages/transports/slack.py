@@ -26,20 +26,16 @@ _MAX_BODY_BYTES: Final = 12_000
 _MARKUP: Final = SlackMarkup()
 
 
-class SlackTransport(ChannelTransport):
+class SlackTransport(ChannelTransport, kind="slack"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         await post(channel.slack, shorten_to_fit(outgoing.message, _build_body, _fits), "Slack")
-
-
-TRANSPORT: Final = SlackTransport
 
 
 def _build_body(message: AlertMessage) -> Json:
     blocks = [block for section in message.sections for block in _build_blocks(section)]
     if message.notes:
-        blocks.append(
-            {"type": "context", "elements": [_text_object("\n".join(map(_MARKUP.format_line, message.notes)))]}
-        )
+        notes = "\n".join(map(_MARKUP.format_line, message.notes))
+        blocks.append({"type": "context", "elements": [_text_object(notes)]})
     title = truncate(defuse_markup(message.title), _MAX_HEADER_CHARS)
     # Phones show `text` in their notifications. The blocks go into an attachment, because only that can have a colour.
     return {
@@ -53,10 +49,8 @@ def _build_body(message: AlertMessage) -> Json:
 def _build_blocks(section: MessageSection) -> Iterator[Json]:
     if head := _MARKUP.format_heading(section):
         yield {"type": "section", "text": _text_object(head)}
-    fields = [
-        _text_object(f"*{_MARKUP.format_line(label)}*\n{_MARKUP.format_line(to_single_line(value))}")
-        for label, value in section.facts
-    ]
+    rows = ((_MARKUP.format_line(label), _MARKUP.format_line(to_single_line(value))) for label, value in section.facts)
+    fields = [_text_object(f"*{label}*\n{value}") for label, value in rows]
     for start in range(0, len(fields), _MAX_FIELDS_PER_BLOCK):
         yield {"type": "section", "fields": fields[start : start + _MAX_FIELDS_PER_BLOCK]}
     for paragraph in filter(None, _MARKUP.format_paragraphs(section)):
@@ -72,11 +66,10 @@ def _fits(body: Json) -> bool:
     blocks = [block for attachment in body["attachments"] for block in attachment["blocks"]]
     texts = [block["text"] for block in blocks if "text" in block]
     texts += [text for block in blocks for text in block.get("elements", ())]
+    fields = [field for block in blocks for field in block.get("fields", ())]
     return (
         len(blocks) <= _MAX_BLOCKS
         and json_size(body) <= _MAX_BODY_BYTES
         and all(utf16_length(text["text"]) <= _MAX_TEXT_CHARS for text in texts)
-        and all(
-            utf16_length(field["text"]) <= _MAX_FIELD_CHARS for block in blocks for field in block.get("fields", ())
-        )
+        and all(utf16_length(field["text"]) <= _MAX_FIELD_CHARS for field in fields)
     )

@@ -23,8 +23,6 @@ from dkronpy.util.net.hosts import join_host_port
 # ---- The templates of web hooks: text with `{{field}}`, or `{{field|filter}}`.
 
 _PLACEHOLDER_PATTERN: Final = re.compile(r"\{\{(.*?)\}\}")
-_TEXT_FILTERS: Final[Mapping[str, Callable[[str], str]]] = {"html": lambda text: escape(text, quote=False)}
-"""The filters for text. `render` handles the filter `json` itself, because that also accepts other values."""
 
 
 class TemplateError(ValueError):
@@ -50,9 +48,9 @@ def render(template: str, values: Mapping[str, Any], type: str) -> str:
         for index, filter in enumerate(filters):
             if filter == "json" and index == len(filters) - 1:
                 return json.dumps(value)
-            if filter not in _TEXT_FILTERS:
+            if filter != "html":
                 raise TemplateError(f"there is no filter {filter[:40]!r}: use json or html")
-            value = _TEXT_FILTERS[filter](value)
+            value = escape(value, quote=False)
         return escape_value(value)
 
     return _PLACEHOLDER_PATTERN.sub(substitute, template)
@@ -75,7 +73,7 @@ def _choose_escaper(type: str) -> Callable[[str], str]:
 # ---- Calls web hooks.
 
 
-class WebhookTransport(ChannelTransport):
+class WebhookTransport(ChannelTransport, kind="webhook"):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         hook = channel.webhook
         assert hook is not None
@@ -118,6 +116,3 @@ def _build_headers(hook: Webhook) -> CIMultiDict[str]:
     headers = CIMultiDict({"Content-Type": guess_content_type(hook.body or "{")})
     headers.update(hook.headers)
     return headers
-
-
-TRANSPORT: Final = WebhookTransport
