@@ -6923,8 +6923,10 @@ components:
               items: {type: string, maxLength: 1000}
               maxItems: 50
               description: The receivers' addresses.
-            host: {type: string, maxLength: 1000, nullable: true, description: 'The mail server. Empty: that of the servers'' settings.'}
-            port: {type: integer, maximum: 65535, minimum: 0, nullable: true, description: '0: the usual port for the encryption.'}
+            host: {type: string, maxLength: 1000, nullable: true, description: 'The mail server. If empty, the servers'' `mail-host` setting
+                applies.'}
+            port: {type: integer, maximum: 65535, minimum: 0, nullable: true, description: The mail server's port. 0 means the usual port
+                for the encryption.}
             encryption:
               type: string
               enum: [auto, starttls, tls, none, null]
@@ -6933,7 +6935,8 @@ components:
               description: '`auto` is STARTTLS if the server offers it, and TLS on port 465.'
             username: {type: string, maxLength: 1000, nullable: true}
             password: {type: string, maxLength: 1000, nullable: true, description: Secret.}
-            sender: {type: string, maxLength: 1000, nullable: true, description: 'Empty: that of the servers'' settings.'}
+            sender: {type: string, maxLength: 1000, nullable: true, description: 'The sender''s address. If empty, the servers'' `mail-from`
+                setting applies.'}
           nullable: true
           required: [to]
         webhook:
@@ -6947,8 +6950,8 @@ components:
               maxProperties: 100
               nullable: true
               description: Secret.
-            body: {type: string, maxLength: 100000, nullable: true, description: 'A template. Empty: a JSON object with everything that
-                the notification says.'}
+            body: {type: string, maxLength: 100000, nullable: true, description: 'A template for the body. If empty, the body is a JSON
+                object with everything that the notification says.'}
           nullable: true
         apprise: {type: string, maxLength: 2000, nullable: true, description: 'The URL of a service, as Apprise writes it. Secret.'}
         notifier: {type: string, maxLength: 1000, nullable: true, description: The name of a notifier from a package that all servers have.}
@@ -6957,10 +6960,11 @@ components:
           additionalProperties: {type: string, maxLength: 100000}
           maxProperties: 100
           nullable: true
-          description: Its options. Some of them are secret.
-        default: {type: boolean, nullable: true, description: 'Whether it is told about every job that neither names channels nor matches
-            a rule, and about the cluster.'}
-        cluster: {type: boolean, nullable: true, description: 'Whether it is told about the cluster, even if it isn''t a default channel.'}
+          description: The notifier's options. Some of them are secret.
+        default: {type: boolean, nullable: true, description: 'Whether the channel is notified about the cluster, and about jobs that neither
+            name channels nor match a rule.'}
+        cluster: {type: boolean, nullable: true, description: 'Whether the channel is notified about the cluster, even if it isn''t a default
+            channel.'}
         rules:
           type: array
           items:
@@ -6971,7 +6975,7 @@ components:
                 items: {type: string, maxLength: 1000}
                 maxItems: 100
                 nullable: true
-                description: Names. `*` stands for any text.
+                description: Names of jobs. `*` stands for any text.
               tags:
                 type: object
                 additionalProperties: {type: string, maxLength: 1000}
@@ -6991,15 +6995,15 @@ components:
               owner: {type: string, maxLength: 1000, nullable: true}
           maxItems: 50
           nullable: true
-          description: It is told about the jobs that any of these rules selects.
+          description: The channel is notified about the jobs that any of these rules selects.
         quiet:
           type: array
           items: {$ref: '#/components/schemas/Blackout'}
           maxItems: 20
           nullable: true
           description: Times when messages wait, unless they are urgent. They then arrive as one digest.
-        limit: {type: integer, maximum: 10000, minimum: 1, nullable: true, default: 20, description: The most messages in an hour about
-            the jobs of one owner. Urgent ones and those about the cluster never wait.}
+        limit: {type: integer, maximum: 10000, minimum: 1, nullable: true, default: 20, description: The hourly limit of messages about
+            the jobs of one owner. Urgent messages and cluster alarms are exempt.}
         escalate:
           type: object
           properties:
@@ -7011,7 +7015,7 @@ components:
               nullable: true
               description: Names of channels, or `owner`.
           nullable: true
-          description: Who is told next if nobody takes a failure of a job.
+          description: Who is notified next if nobody acknowledges a job's failure.
         slack: {type: string, maxLength: 2000, nullable: true, description: The URL of an incoming web hook of Slack. Secret.}
         teams: {type: string, maxLength: 2000, nullable: true, description: The URL of a workflow's web hook in Microsoft Teams. Secret.}
         mattermost: {type: string, maxLength: 2000, nullable: true, description: The URL of an incoming web hook of Mattermost. Secret.}
@@ -7027,13 +7031,13 @@ components:
           type: object
           properties:
             key: {type: string, maxLength: 1000, description: Secret.}
-            server: {type: string, maxLength: 1000, nullable: true, description: '`us`, `eu` or a URL. Empty: `us`.'}
+            server: {type: string, maxLength: 1000, nullable: true, description: The region (`us` or `eu`) or a URL. The default is `us`.}
           nullable: true
         opsgenie:
           type: object
           properties:
             key: {type: string, maxLength: 1000, description: Secret.}
-            server: {type: string, maxLength: 1000, nullable: true, description: '`us`, `eu` or a URL. Empty: `us`.'}
+            server: {type: string, maxLength: 1000, nullable: true, description: The region (`us` or `eu`) or a URL. The default is `us`.}
           nullable: true
         alertmanager: {type: string, maxLength: 2000, nullable: true, description: 'The URL of Prometheus''s Alertmanager. Secret, because
             it may contain a login.'}
@@ -7041,13 +7045,13 @@ components:
           type: string
           enum: [urgent, all, null]
           nullable: true
-          description: '`urgent` or `all`: it is told about those jobs and alarms, also if the jobs have other channels.'
+          description: The channel is notified about `urgent` or `all` jobs and alarms, even if the jobs have other channels.
         jsm:
           type: object
           properties:
             key: {type: string, maxLength: 1000, description: Secret.}
-            server: {type: string, maxLength: 1000, nullable: true, description: 'A URL. Empty: Atlassian''s, which is the same for all
-                regions.'}
+            server: {type: string, maxLength: 1000, nullable: true, description: 'A URL. The default is Atlassian''s URL, which is the same
+                for all regions.'}
           nullable: true
     Channel:
       type: object

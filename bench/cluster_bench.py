@@ -22,7 +22,7 @@ from typing import Any
 from agent import cpu_seconds
 from cluster import STORES, RawLimits, etcd_pids, limit_time, prepared, raw_limits, runner_pids, wait_until_healthy
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.processes import SECOND
@@ -64,7 +64,7 @@ def lag_of(server: ClusterNode, jobs: int, last: int) -> float:
         except OSError as error:  # it may be overloaded
             print(f"  {server.name}: {error}")
             continue
-        if len(over) == jobs and all(State(execution["state"]).is_final for execution in over):
+        if len(over) == jobs and all(ExecutionState(execution["state"]).is_final for execution in over):
             return time.time() - last
     return math.inf
 

@@ -20,7 +20,7 @@ import psutil
 import uvloop
 
 from bench.store_bench import flushes
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.storage.history.contract import ExecutionQuery, History
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mongodb.tables import execution_document
@@ -36,7 +36,7 @@ from tests.support.storage.etcd import Etcd
 
 SECOND: Final = 1_000_000_000
 START: Final = 1_795_219_200 * SECOND
-STATES: Final = (State.SUCCESS,) * 17 + (State.FAILED, State.TIMED_OUT, State.LOST)
+STATES: Final = (ExecutionState.SUCCESS,) * 17 + (ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.LOST)
 BATCH: Final = 200
 """The number of executions in one call. They are durable before the next call."""
 TEXT: Final = b"Sat Nov 21 00:00:00 UTC 2026\n"
@@ -376,7 +376,7 @@ async def pages(name: str, history: History, count: int) -> None:
     busy = ExecutionQuery(job="busy")
     for what, query in (
         ("one job", busy),
-        ("one job, failed", ExecutionQuery(job="busy", states=frozenset({State.FAILED}))),
+        ("one job, failed", ExecutionQuery(job="busy", states=frozenset({ExecutionState.FAILED}))),
         ("all jobs, one node", ExecutionQuery(node="n5")),
         ("all", ExecutionQuery()),
     ):

@@ -30,7 +30,7 @@ from bench.company import DAY, MINUTE, NO_NODE, REBOOTING, ROUTINES, START, Fort
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND, format_whole_seconds, parse_duration
 from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
@@ -141,7 +141,11 @@ class Office(Watched):
 
     def _report(self, ended: ExecutionEnded) -> None:
         fails, cause = self._results.pop(ended.key)
-        result = {"state": State.FAILED if fails else State.SUCCESS, "exit_code": int(fails), "cause": cause}
+        result = {
+            "state": ExecutionState.FAILED if fails else ExecutionState.SUCCESS,
+            "exit_code": int(fails),
+            "cause": cause,
+        }
         known = {field: value for field, value in result.items() if hasattr(ended, field)}
         super()._report(msgspec.structs.replace(ended, **known))
 

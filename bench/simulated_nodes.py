@@ -37,7 +37,7 @@ from dkronpy.core.model.nodes.messages import (
     ToLeader,
     ToNode,
 )
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.util.garbage import freeze_and_enable_gc
 from tests.support.agents.serf import our_node
 from tests.support.processes import HOST, free_port
@@ -68,7 +68,7 @@ class SimulatedNode:
         elif isinstance(message, DispatchBatch):
             for run in message.orders:
                 now = time.time_ns()
-                self._send(ExecutionEnded(run.key, State.SUCCESS, now, now, 0))
+                self._send(ExecutionEnded(run.key, ExecutionState.SUCCESS, now, now, 0))
 
     async def ask(self) -> None:
         """Ask for start leases, as nodes do."""

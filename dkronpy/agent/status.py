@@ -15,7 +15,7 @@ from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.messages import ExecutionStatus
 from dkronpy.core.model.records import DEFAULT_GROUP_SLOTS
-from dkronpy.core.model.runs.execution import Execution, State, Trigger, execution_id
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger, execution_id
 from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs, format_approximate_duration
@@ -148,8 +148,8 @@ async def log_cluster(mirror: Mirror, jobs: JobJsonCache, now: TimeNs) -> None:
     if mirror.fault is not None:
         log.warning("%s: what follows may be out of date", mirror.fault)
     runs = sorted(mirror.in_flight(), key=lambda run: (run.started or run.decided, run.key))
-    active = [run for run in runs if run.state is not State.QUEUED]
-    waiting = [run for run in runs if run.state is State.QUEUED]
+    active = [run for run in runs if run.state is not ExecutionState.QUEUED]
+    waiting = [run for run in runs if run.state is ExecutionState.QUEUED]
     upcoming = [(time, job, Trigger.SCHEDULE) for time, job in await jobs.upcoming()]
     upcoming += [(trigger.value.at, job, trigger.value.kind) for (job, _), trigger in mirror.triggers.items()]
     paused = "; all scheduling is paused" if mirror.pause is not None and mirror.pause.value.is_active else ""

@@ -7,7 +7,8 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from dkronpy.core.options import processors
-from dkronpy.core.options.processors import BUILT_IN_PROCESSORS, PluginRegistry, Problems
+from dkronpy.core.options.options import Problems
+from dkronpy.core.options.processors import BUILT_IN_PROCESSORS, PluginRegistry
 from dkronpy.plugins.contract import Notifier, Plugin, Processor
 from dkronpy.plugins.found import BrokenError, load, offered, package, report
 from dkronpy.plugins.options import Options, describe, read_options

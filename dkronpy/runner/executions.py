@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.common_cause import find_common_cause
-from dkronpy.core.model.runs.execution import RECALLED_ERROR, State
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, ExecutionState
 from dkronpy.core.options.executors import HostedConfig, parse_executor_config
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
@@ -121,12 +121,12 @@ class ExecutionManager(ExecutionListener):
             return False
         reason = "killed on request"
         if execution.spawned is None:
-            self.on_finished(execution, State.KILLED, error=reason)
+            self.on_finished(execution, ExecutionState.KILLED, error=reason)
         elif execution.http_task is not None:
-            self.on_stopping(execution, Stopping(execution.id, State.KILLED, reason, time.monotonic_ns()))
+            self.on_stopping(execution, Stopping(execution.id, ExecutionState.KILLED, reason, time.monotonic_ns()))
             execution.http_task.cancel()
         else:
-            self.supervisor.stop(execution, State.KILLED, reason, 0 if force else execution.accepted.grace)
+            self.supervisor.stop(execution, ExecutionState.KILLED, reason, 0 if force else execution.accepted.grace)
         return True
 
     def ack(self, keys: Sequence[ExecutionKey]) -> None:
@@ -187,7 +187,7 @@ class ExecutionManager(ExecutionListener):
     def on_finished(
         self,
         execution: LocalExecution,
-        state: State,
+        state: ExecutionState,
         exit_code: int | None = None,
         error: str = "",
         *,
@@ -208,7 +208,7 @@ class ExecutionManager(ExecutionListener):
         if output.mask is not None:
             data = output.mask.mask_json(data)
             problem = output.mask.mask_text(problem)
-        has_cause = connect_error or state is State.FAILED
+        has_cause = connect_error or state is ExecutionState.FAILED
         execution.ended = ExecutionEnded(
             key=execution.key,
             state=state,
@@ -290,7 +290,7 @@ class ExecutionManager(ExecutionListener):
             return  # killed before it started
         dispatch, config = unstarted
         if isinstance(config, ExecutorConfigError):
-            self.on_finished(execution, State.FAILED, error=str(config))
+            self.on_finished(execution, ExecutionState.FAILED, error=str(config))
         elif not isinstance(config, ShellConfig):
             self._start_http_request(execution, config)
         elif needs_user_lookup(config) and execution.user_lookup is None:
@@ -322,7 +322,7 @@ class ExecutionManager(ExecutionListener):
                 failure = task.exception()
                 if failure is not None:
                     log.error("the http executor failed", exc_info=failure, extra={"job": execution.key[0]})
-                    self.on_finished(execution, State.FAILED, error=f"the http executor failed: {failure!r}")
+                    self.on_finished(execution, ExecutionState.FAILED, error=f"the http executor failed: {failure!r}")
                 else:
                     state, error, note, connect_error = task.result()
                     if (mask := execution.output.mask) is not None:  # a server may have sent the request back
@@ -378,7 +378,7 @@ class ExecutionManager(ExecutionListener):
                 self.supervisor.adopt(execution, same_boot=pending[execution.id].boot_id == self._boot_id)
             else:
                 error = f"{describe_runner_death(death_cause)} during the request"
-                self.on_finished(execution, State.LOST, error=error)
+                self.on_finished(execution, ExecutionState.LOST, error=error)
         self.supervisor.poll()
         self.flush_journal()
 

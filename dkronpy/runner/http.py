@@ -18,7 +18,7 @@ import aiohttp
 import msgspec
 from aiohttp.http import HttpProcessingError
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.values.go_pattern import Pattern
 from dkronpy.core.values.units import format_duration
@@ -40,7 +40,7 @@ _TLS_FILE_THREADS: Final = DaemonThreadPool("the files for TLS", 100)
 class HttpOutcome(NamedTuple):
     """How the request ended. `note` is added to the output if there was no complete response."""
 
-    state: State
+    state: ExecutionState
     error: str = ""
     note: str = ""
     connect_error: str = ""
@@ -68,14 +68,14 @@ class HttpJobClient:
             if timeout.expired():
                 phase, connect_error = stall
                 text = f"no complete response within {format_duration(config.timeout)}: {phase}"
-                return HttpOutcome(State.TIMED_OUT, text, text, connect_error)
+                return HttpOutcome(ExecutionState.TIMED_OUT, text, text, connect_error)
             url = _shorten_url(config.display_url or config.url)
             text = f"{config.method} {url}: {progress.describe_failure(error)}"
-            return HttpOutcome(State.FAILED, text, text, describe_connect_error(error))
+            return HttpOutcome(ExecutionState.FAILED, text, text, describe_connect_error(error))
         finally:
             timer.cancel()
         problem = _check_response(config, progress.name_responder("the server"), status, body)
-        return HttpOutcome(State.FAILED if problem else State.SUCCESS, problem)
+        return HttpOutcome(ExecutionState.FAILED if problem else ExecutionState.SUCCESS, problem)
 
     async def _exchange(
         self, config: HttpConfig, progress: RequestProgress, write: Callable[[bytes], None]

@@ -26,7 +26,7 @@ from typing import BinaryIO, Final, TypeAlias
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import State, Usage
+from dkronpy.core.model.runs.execution import ExecutionState, Usage
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.system.process import MainProcess
@@ -37,7 +37,12 @@ _FILE_HEADER: Final = b"dkron-runner 1\n\0"
 _ALLOCATION_STEP_BYTES: Final = 1 << 20
 _MIN_COMPACTION_BYTES: Final = 4 << 20  # smaller journals aren't worth compacting
 _FRAME_HEADER_BYTES: Final = 8
-_STATE_MASKS: Final = {State.SUCCESS: 1, State.FAILED: 2, State.TIMED_OUT: 3, State.KILLED: 4}
+_STATE_MASKS: Final = {
+    ExecutionState.SUCCESS: 1,
+    ExecutionState.FAILED: 2,
+    ExecutionState.TIMED_OUT: 3,
+    ExecutionState.KILLED: 4,
+}
 """The XOR masks with which `AcknowledgedExecutions` encodes a final state. Journals contain the results."""
 
 RESERVED_BYTES_PER_EXECUTION: Final = 4096
@@ -92,7 +97,7 @@ class Stopping(msgspec.Struct, frozen=True, tag="stopping", array_like=True):
     """The execution is being stopped. It is killed at `kill_at` on the machine's monotonic clock."""
 
     id: str
-    state: State
+    state: ExecutionState
     error: str
     kill_at: TimeNs
 
@@ -272,7 +277,7 @@ class AcknowledgedExecutions:
         self._newest = 0
         self._batches: list[tuple[int, array[int]]] = []
 
-    def add(self, states: Mapping[str, State], at: TimeNs) -> None:
+    def add(self, states: Mapping[str, ExecutionState], at: TimeNs) -> None:
         """Remember the final states of the executions with these ids, and forget expired executions."""
         for name, state in states.items():
             fingerprint = _fingerprint(name)
@@ -295,12 +300,14 @@ class AcknowledgedExecutions:
         if self._recent:
             yield AckedFingerprints(self._newest, array("Q", sorted(self._recent)).tobytes())
 
-    def find_state(self, name: str) -> State | None:
+    def find_state(self, name: str) -> ExecutionState | None:
         """Return an execution's final state: `lost` if only its id is remembered, and None if it is unknown."""
         fingerprint = _fingerprint(name)
         if not self._has(fingerprint):
             return None
-        return next((state for state, bits in _STATE_MASKS.items() if self._has(fingerprint ^ bits)), State.LOST)
+        return next(
+            (state for state, bits in _STATE_MASKS.items() if self._has(fingerprint ^ bits)), ExecutionState.LOST
+        )
 
     def _has(self, fingerprint: int) -> bool:
         if fingerprint in self._recent:

@@ -17,7 +17,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from dkronpy.core.model.nodes.messages import Dispatch
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration
 from dkronpy.runner.command import NotStartedError
@@ -74,7 +74,7 @@ class ExecutionListener(Protocol):
     def on_finished(
         self,
         execution: LocalExecution,
-        state: State,
+        state: ExecutionState,
         exit_code: int | None = None,
         error: str = "",
         *,
@@ -130,13 +130,15 @@ class ProcessSupervisor:
             child = self._launcher.launch(config, dispatch, login, self._mark(execution), execution.output)
         except NotStartedError as error:
             node_fault = isinstance(error.__cause__, OSError) and error.__cause__.errno in _NODE_FAULT_ERRNOS
-            self._listener.on_finished(execution, State.FAILED, error.exit_code, str(error), node_fault=node_fault)
+            self._listener.on_finished(
+                execution, ExecutionState.FAILED, error.exit_code, str(error), node_fault=node_fault
+            )
             return
         except Exception as error:
             log.exception("can't start a command", extra={"job": execution.key[0]})
             mask = execution.output.mask
             reason = describe_exception(error, None if mask is None else mask.mask_text)
-            self._listener.on_finished(execution, State.FAILED, None, f"can't start the command: {reason}")
+            self._listener.on_finished(execution, ExecutionState.FAILED, None, f"can't start the command: {reason}")
             return
         self._children[child.main.pid] = execution
         execution.pipe = child.pipe
@@ -153,7 +155,7 @@ class ProcessSupervisor:
                 spawned = self._make_spawned(execution, execution.accepted.at, main, inode)
                 self._listener.on_started(execution, spawned)
         if spawned is None or spawned.main is None or not same_boot:
-            self._listener.on_finished(execution, State.LOST, None, self._lost_error)
+            self._listener.on_finished(execution, ExecutionState.LOST, None, self._lost_error)
             return
         members = process.find_process_tree(process.list_processes(), spawned.main, self._mark(execution))
         execution.pipe = process.reopen_pipe(members, spawned.pipe)
@@ -174,7 +176,7 @@ class ProcessSupervisor:
                 return
         self._record_adopted_exit(execution, None)
 
-    def stop(self, execution: LocalExecution, state: State, error: str, grace: DurationNs) -> None:
+    def stop(self, execution: LocalExecution, state: ExecutionState, error: str, grace: DurationNs) -> None:
         """Send TERM to an execution's processes, and KILL after `grace`. The execution will end in `state` with
         `error`. If `grace` is 0, an executor's process gets INT, which tells it to stop its remote work at once.
 
@@ -302,7 +304,7 @@ class ProcessSupervisor:
         if execution.exited is not None:
             return  # it ended in time
         error = f"ran longer than its timeout of {format_duration(execution.accepted.timeout)}"
-        self.stop(execution, State.TIMED_OUT, error, execution.accepted.grace)
+        self.stop(execution, ExecutionState.TIMED_OUT, error, execution.accepted.grace)
 
     def _kill(self, execution: LocalExecution) -> None:
         if execution.exited is not None:
@@ -403,12 +405,12 @@ class ProcessSupervisor:
         if execution.stopping is not None:
             self._listener.on_finished(execution, execution.stopping.state, exit_code, execution.stopping.error)
         elif code is None:
-            self._listener.on_finished(execution, State.LOST, None, self._lost_error)
+            self._listener.on_finished(execution, ExecutionState.LOST, None, self._lost_error)
         elif code < 0:
             error = f"ended by signal {-code} ({signal_name(-code)})"
-            self._listener.on_finished(execution, State.FAILED, exit_code, error)
+            self._listener.on_finished(execution, ExecutionState.FAILED, exit_code, error)
         else:
-            self._listener.on_finished(execution, State.FAILED if code else State.SUCCESS, exit_code)
+            self._listener.on_finished(execution, ExecutionState.FAILED if code else ExecutionState.SUCCESS, exit_code)
 
     def _cancel_timer(self, execution: LocalExecution) -> None:
         if execution.timer is not None:
@@ -447,5 +449,5 @@ class ProcessSupervisor:
             used = sum(member.rss for member in process.find_process_tree(all_processes, execution.main))
             if used > limit:
                 error = f"used {used >> 10} KiB of memory, more than its mem_limit of {limit >> 10} KiB"
-                self.stop(execution, State.KILLED, error, 0)
+                self.stop(execution, ExecutionState.KILLED, error, 0)
         self._check_memory_later()

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.nodes.messages import Dispatch
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.runner import journal
 from dkronpy.runner.journal import Accepted, AcknowledgedExecutions, Finished, Journal, JournalRecord
 from dkronpy.runner.protocol import SHUTTING_DOWN_REASON, RunnerConnection
@@ -33,9 +33,11 @@ class ReplayedExecution(NamedTuple):
     later_records: list[JournalRecord]
 
     @property
-    def state(self) -> State:
+    def state(self) -> ExecutionState:
         """The execution's final state, or `lost` if the journal has none."""
-        return next((record.ended.state for record in self.later_records if isinstance(record, Finished)), State.LOST)
+        return next(
+            (record.ended.state for record in self.later_records if isinstance(record, Finished)), ExecutionState.LOST
+        )
 
 
 def find_unacknowledged(
@@ -53,7 +55,9 @@ def find_unacknowledged(
             case Accepted():
                 executions.setdefault(record.id, ReplayedExecution(record, boot, []))
             case journal.Acked():
-                states = {name: executions[name].state if name in executions else State.LOST for name in record.ids}
+                states = {
+                    name: executions[name].state if name in executions else ExecutionState.LOST for name in record.ids
+                }
                 memory.add(states, record.at)
                 acknowledged.update(record.ids)
             case journal.AckedFingerprints():

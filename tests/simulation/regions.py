@@ -33,7 +33,7 @@ from dkronpy.core.model.nodes.messages import (
     ResultsStored,
     ToNode,
 )
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.state.outbox import DeliveryResult
@@ -106,7 +106,9 @@ class Node:
         asyncio.get_running_loop().call_later(outside.takes.get(job, 1), self._end, key, now, job in outside.failing)
 
     def _end(self, key: ExecutionKey, started: int, fails: bool) -> None:
-        ended = ExecutionEnded(key, State.FAILED if fails else State.SUCCESS, started, time.time_ns(), int(fails))
+        ended = ExecutionEnded(
+            key, ExecutionState.FAILED if fails else ExecutionState.SUCCESS, started, time.time_ns(), int(fails)
+        )
         self._spool[key] = ExecutionStatus(key, started, 0, ended)
         self._sessions.receive(self, ended)
 

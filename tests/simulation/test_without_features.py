@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import ExecutionQuery
 from tests.conftest import seeds
 from tests.simulation.core import test_scheduling
@@ -34,7 +34,7 @@ async def test_jobs_run_are_recorded_and_leave_the_store() -> None:
         await bench.jobs.put(Job("child", parent_job="parent", executor="shell", retries=1), by="ann")
         await asyncio.sleep(180)
 
-        for job, states in (("parent", [State.SUCCESS] * 3), ("child", [State.FAILED] * 6)):
+        for job, states in (("parent", [ExecutionState.SUCCESS] * 3), ("child", [ExecutionState.FAILED] * 6)):
             assert [one.state for one in (await bench.history.query(ExecutionQuery(job=job))).executions] == states
         mirror = bench.leader._resources.mirror
         assert not mirror.run_records

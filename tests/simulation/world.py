@@ -22,7 +22,7 @@ from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, ExecutionStatus, Inventory
 from dkronpy.core.model.records import Backfill, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.run import Run
@@ -438,7 +438,7 @@ class World:
         assert self.scheduler is not None
         old = self.history.get(execution.key)
         if old is None or not should_keep_stored(old, execution):
-            assert old is None or old.state is State.LOST or execution.without_details == old, (
+            assert old is None or old.state is ExecutionState.LOST or execution.without_details == old, (
                 f"{old} became {execution}"
             )
             self.history[execution.key] = execution
@@ -465,9 +465,11 @@ class World:
                 if end > self.now:
                     continue
                 del node.running[key]
-                failed = State.KILLED if key in node.killed else State.FAILED
-                state = failed if key in node.killed or self.rng.random() < self.fail_rate else State.SUCCESS
-                node.ended[key] = ExecutionEnded(key, state, node.starts[key], end, 0 if state is State.SUCCESS else 1)
+                failed = ExecutionState.KILLED if key in node.killed else ExecutionState.FAILED
+                state = failed if key in node.killed or self.rng.random() < self.fail_rate else ExecutionState.SUCCESS
+                node.ended[key] = ExecutionEnded(
+                    key, state, node.starts[key], end, 0 if state is ExecutionState.SUCCESS else 1
+                )
                 self._report(node.ended[key])
                 if self._chance(0.1):
                     self._report(node.ended[key])

@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.times import parse_rfc3339
 from tests.support import forked
 from tests.support.waiting import WaitTimeout, until
@@ -269,7 +269,7 @@ class Agent:
 
         def look() -> Any:
             found = self.executions(name, f"&group={group}")
-            return found[-1] if found and State(found[-1]["state"]).is_final else None
+            return found[-1] if found and ExecutionState(found[-1]["state"]).is_final else None
 
         return until(look, within, f"group {group} of {name} ends")
 

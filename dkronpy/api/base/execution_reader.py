@@ -16,7 +16,7 @@ import msgspec
 from dkronpy.api.base.read_barrier import ReadBarrier
 from dkronpy.api.base.responses import invalid
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, State, parse_execution_id
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_execution_id
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import DeletedJobs
 from dkronpy.storage.catalog.mirror import Mirror
@@ -118,9 +118,9 @@ class ExecutionReader:
         await self._barrier.wait(_jobs_of(query))
         finished = [execution for execution in in_flight if execution.state.is_final][:_MAX_LOOKUPS]
         excess = sum([await self._history.get(*execution.key) is not None for execution in finished])
-        if criteria and (query.states is None or State.SKIPPED in query.states):
+        if criteria and (query.states is None or ExecutionState.SKIPPED in query.states):
             # Deleting a job cancels its triggers for later times. Their groups are later than the deletion.
-            skipped = msgspec.structs.replace(query, states=frozenset({State.SKIPPED}))
+            skipped = msgspec.structs.replace(query, states=frozenset({ExecutionState.SKIPPED}))
             records = (await self._history.query(skipped, limit=_MAX_LOOKUPS)).executions
             excess += sum(not criteria.matches(execution) for execution in records)
         return await self._history.count(query) + len(in_flight) - excess
@@ -198,7 +198,9 @@ def _merge(in_flight: Sequence[Execution], stored: Sequence[Execution]) -> list[
 def _pick_newer(in_flight: Execution, stored: Execution) -> Execution:
     """Return the newer of an execution's two records. A final state wins over other states, a result wins over `lost`,
     and a record with details wins over the same record without them."""
-    is_outdated = not in_flight.state.is_final or in_flight.state is State.LOST or in_flight == stored.without_details
+    is_outdated = (
+        not in_flight.state.is_final or in_flight.state is ExecutionState.LOST or in_flight == stored.without_details
+    )
     if stored.state.is_final and is_outdated:
         return stored
     return in_flight

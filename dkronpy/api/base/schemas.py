@@ -20,7 +20,7 @@ from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.records import Drain, Pause
-from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason, Trigger, TriggerOrigin
 from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.planner.counters import usual_duration
 from dkronpy.core.values.document import writable_fields
@@ -42,7 +42,7 @@ Int64 = Annotated[int, msgspec.Meta(extra_json_schema={"format": "int64"})]
 RawObject = Annotated[msgspec.Raw, msgspec.Meta(extra_json_schema={"type": "object"})]
 _RUN_ID_TEXT: Final = "Identifies a run of a job. It is the run's `group` as text."
 RunId = Annotated[str, msgspec.Meta(title="RunId", pattern="^[0-9]{1,19}$", description=_RUN_ID_TEXT)]
-StateName = Annotated[State, msgspec.Meta(title="State")]
+StateName = Annotated[ExecutionState, msgspec.Meta(title="State")]
 _CHECK_TEXT: Final = "The result of a check (a job with `exit_codes: nagios`). For a job: the worst of its newest run."
 CheckResult = Annotated[CheckStatus, msgspec.Meta(title="Check", description=_CHECK_TEXT)]
 StatusText = Annotated[str, one_of(*(status.name.lower() for status in MemberStatus))]

@@ -20,7 +20,7 @@ from dkronpy.api.base.schemas import DrainSchema, NodeLimitsSchema, StatusText, 
 from dkronpy.cluster.config.keys import did_you_mean
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.executors import known_executors
 from dkronpy.core.options.options import OptionType, PluginDescription
 from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
@@ -103,8 +103,8 @@ class NodeRoutes(ContextResource, tag="cluster"):
                 tags=member.tags,
                 drained=describe_drain(self._mirror.drains.get(member.name)),
                 limits=describe_limits(member.limits),
-                running=counts[member.name, State.RUNNING],
-                ordered=counts[member.name, State.DISPATCHED],
+                running=counts[member.name, ExecutionState.RUNNING],
+                ordered=counts[member.name, ExecutionState.DISPATCHED],
             )
             for member in members
         ]

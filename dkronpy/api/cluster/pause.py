@@ -23,7 +23,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import Urgency
 from dkronpy.core.model.records import Pause
-from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.times import format_rfc3339
@@ -86,7 +86,9 @@ class PauseRoutes(ContextResource, tag="cluster"):
     async def _read_skipped_fires(self, pause: Pause) -> dict[str, TimeNs]:
         """Return each job's first skipped fire among the history's newest records. The records also cover what no
         schedule shows: triggers, runs after a parent, and fires from before an edit or a restore."""
-        query = ExecutionQuery(states=frozenset({State.SKIPPED}), since=None if pause.restored else pause.since)
+        query = ExecutionQuery(
+            states=frozenset({ExecutionState.SKIPPED}), since=None if pause.restored else pause.since
+        )
         try:
             async with asyncio.timeout(_HISTORY_TIMEOUT_SECONDS):
                 runs, _ = await self._executions.newest(query, _MAX_READ_RUNS)

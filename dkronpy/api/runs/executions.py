@@ -38,7 +38,7 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, decode_output, describe_execution, without_output
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DurationNs, parse_duration
 from dkronpy.storage.catalog.job_names import resolve_job_name, state_of
@@ -87,7 +87,7 @@ MAX_LIST_OUTPUT_BYTES: Final = 64 << 20
 CLEAR_TIMEOUT_SECONDS: Final = 5.0
 """If the leader takes longer to delete the executions, the response is 202."""
 MAX_DAYS: Final = 365
-_STARTED_STATES: Final = frozenset((State.RUNNING, *ENDED_STATES))
+_STARTED_STATES: Final = frozenset((ExecutionState.RUNNING, *ENDED_STATES))
 """The states of executions that their nodes have started, or tried to."""
 _SORT_KEYS: Final[dict[str, Callable[[Execution], Any]]] = {
     "id": lambda e: (e.started or e.group, e.attempt, e.node),
@@ -159,7 +159,9 @@ class _ExecutionFilters(msgspec.Struct, kw_only=True):
     """Only first attempts of scheduled runs that started at least this long after they were due."""
     tags: QueryEntries
     """Only executions of jobs that have these tags, as in `tags[role]=web:1`."""
-    status: Annotated[frozenset[State], comma_separated(schema_ref("State"), partial(parse_choice, State))]
+    status: Annotated[
+        frozenset[ExecutionState], comma_separated(schema_ref("State"), partial(parse_choice, ExecutionState))
+    ]
     """One state or several, separated by commas."""
     run_id: Annotated[int | None, integer(0, MAX_RUN_ID, schema_ref("RunId"))]
     """Only the executions of this run."""
@@ -221,7 +223,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
     async def busy(self, request: Request) -> responses.CountedList[ExecutionSchema]:
         """The running executions in the whole cluster, oldest first."""
         sees = self._visibility_of(request).sees
-        running = [run for run in self._mirror.in_flight() if run.state is not State.QUEUED and sees(run.job)]
+        running = [run for run in self._mirror.in_flight() if run.state is not ExecutionState.QUEUED and sees(run.job)]
         running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
         return responses.respond_counted(request, [describe_execution(execution, None) for execution in running])
 

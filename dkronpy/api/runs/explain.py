@@ -33,7 +33,7 @@ from dkronpy.api.runs.explain_words import (
 )
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Edit, Job
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.explanation import NO_NODE_TEXT, advice_for_reason, describe_obstacle
 from dkronpy.core.planner.missing_nodes import executor_obstacle, join_names_with_verb, unknown_last_node
 from dkronpy.core.planner.placement.targeting import MatchingNodes
@@ -67,7 +67,7 @@ class NearbyFireSchema(msgspec.Struct, frozen=True):
     at: schemas.Timestamp
     """The value for the parameter `at` that explains this fire or run."""
     verdict: _Verdict
-    state: State | None
+    state: ExecutionState | None
     """The state of its executions, the worst one if they differ; null if there are none."""
     explanation: str
 
@@ -89,7 +89,7 @@ class ExplanationSchema(msgspec.Struct, frozen=True):
     definition_since: schemas.Timestamp | None
     definition_by: str | None
     executions: list[schemas.ExecutionRecord]
-    state: State | None
+    state: ExecutionState | None
     """The state of the run, the worst one if its executions differ; null if there is none."""
     before: list[NearbyFireSchema]
     """The fires and runs before that time, newest first."""
@@ -299,7 +299,7 @@ def _will_not_run(reason: str, details: str = "") -> VerdictText:
     return VerdictText(FireVerdict.WILL_NOT_RUN, f"it will not run, {reason}", details)
 
 
-def _worst_state(run: Sequence[Execution]) -> State:
+def _worst_state(run: Sequence[Execution]) -> ExecutionState:
     last = Run(run).last_attempts()
     return next((one for one in last if one.state.is_final and not one.success), last[0]).state
 

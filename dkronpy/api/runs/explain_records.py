@@ -9,7 +9,7 @@ from typing import Final
 
 from dkronpy.api.base.context import ContextUser
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.model.runs.execution import Execution, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
 from dkronpy.core.planner.external_runs import MAX_EARLY_START_NS
 from dkronpy.core.planner.timing.backlog import edit_in_force
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
@@ -77,7 +77,7 @@ class MomentReader(ContextUser):
         executions, _ = await self._executions.page(query, limit=_MAX_READ_EXECUTIONS)
         if executions or fire is None:
             return executions
-        never_ran = frozenset({State.SKIPPED, State.MISSED})
+        never_ran = frozenset({ExecutionState.SKIPPED, ExecutionState.MISSED})
         older, _ = await self._executions.page(ExecutionQuery(job=name, states=never_ran, until=fire), limit=1)
         return [execution for execution in older if execution.last >= fire]
 

@@ -14,7 +14,7 @@ from dkronpy.api.jobs.schedules import describe_schedule
 from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.records import Pause
-from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason, Trigger
 from dkronpy.core.model.runs.explanation import FAILURE_VERBS, advice_for_reason, explain_failure, explain_reason
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import first_fire_between
@@ -40,12 +40,12 @@ _TRIGGER_WORDS: Final = {
 }
 _STATE_WORDS: Final = {
     **FAILURE_VERBS,
-    State.SUCCESS: "succeeded",
-    State.RUNNING: "is running",
-    State.DISPATCHED: "is about to start",
-    State.QUEUED: "is about to be tried again",
-    State.MISSED: "could not start",
-    State.SKIPPED: "could not start",
+    ExecutionState.SUCCESS: "succeeded",
+    ExecutionState.RUNNING: "is running",
+    ExecutionState.DISPATCHED: "is about to start",
+    ExecutionState.QUEUED: "is about to be tried again",
+    ExecutionState.MISSED: "could not start",
+    ExecutionState.SKIPPED: "could not start",
 }
 
 
@@ -92,7 +92,7 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
         until = f"It gives up on {show(first.not_before)}." if first.not_before else ""
         return VerdictText(FireVerdict.WAITING, f"it is waiting, because {_describe_reason(first, job, show)}", until)
     if not first.attempt and not first.state.may_have_run:
-        verdict = FireVerdict.SKIPPED if first.state is State.SKIPPED else FireVerdict.MISSED
+        verdict = FireVerdict.SKIPPED if first.state is ExecutionState.SKIPPED else FireVerdict.MISSED
         because = _describe_reason(first, job, show)
         more = advice_for_reason(first.reason)
         if first.reason == Reason.PAUSED and pause is not None and pause.covers(first.fire):

@@ -158,7 +158,7 @@ class TriggerRoutes(ContextResource, tag="jobs"):
             _describe_trigger(name, group, stored.value)
             for (name, group), stored in sorted(self._mirror.triggers.items(), key=lambda item: item[1].value.at)
             # An older trigger belongs to a deleted job of the same name.
-            if name in names and stored.value.requested_at >= self._mirror.jobs[name].value.created
+            if name in names and stored.value.since >= self._mirror.jobs[name].value.created
         ]
         return respond_counted(request, waiting)
 
@@ -174,6 +174,6 @@ def _describe_trigger(name: str, group: int, record: TriggerRecord) -> TriggerSc
         trigger_description=record.description,
         trigger_data=msgspec.Raw(record.data.encode()) if record.data else None,
         triggered_by=record.by,
-        triggered_at=time_or_null(record.requested_at),
+        triggered_at=time_or_null(record.since),
         env=record.env,
     )

@@ -17,7 +17,7 @@ from dkronpy.cluster.leader.retry import retry
 from dkronpy.cluster.leader.state_sync import read_unadopted_edits
 from dkronpy.core.model.job import Edit
 from dkronpy.core.model.records import Cursor, Epoch
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing import clock_correction as correction
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
@@ -38,7 +38,7 @@ MAX_CONCURRENT_JOBS = 16
 EXECUTIONS_PER_PAGE = 500
 MAX_OLDER_RECORDS = 20
 """How many older history records are checked, because a record that merges many fires may reach the corrected time."""
-NOT_RUN_STATES = frozenset(state for state in State if not state.may_have_run)
+NOT_RUN_STATES = frozenset(state for state in ExecutionState if not state.may_have_run)
 FIRST_RETRY_SECONDS = 0.1
 MAX_RETRY_SECONDS = 5.0
 

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import FAILURE_VERBS
 from dkronpy.core.values.units import MILLISECOND, format_duration
 
@@ -64,13 +64,15 @@ def _describe_failure(execution: Execution) -> str | None:
     """Return what went wrong, if anything did."""
     state = execution.state
     error = execution.error[:MAX_ERROR_CHARS]
-    if state is State.MISSED or (state is State.SKIPPED and execution.reason in _MISCONFIGURATION_REASONS):
+    if state is ExecutionState.MISSED or (
+        state is ExecutionState.SKIPPED and execution.reason in _MISCONFIGURATION_REASONS
+    ):
         fires = "a fire was" if execution.count == 1 else f"{execution.count} fires were"
         return f"{fires} {state.value}: {error or execution.reason.replace('_', ' ')}"
     if state not in FAILURE_VERBS:
         return None
     message = f"an execution {FAILURE_VERBS[state]} on {execution.node}"
-    if execution.started is not None and execution.finished is not None and state is not State.LOST:
+    if execution.started is not None and execution.finished is not None and state is not ExecutionState.LOST:
         duration = max(execution.finished - execution.started, 0)
         message += f" after {format_duration(duration - duration % MILLISECOND)}"
     if execution.exit_code is not None:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.planner.results import MAX_ERROR_CHARS, find_never_started, with_result
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.output_feed import OutputFeed
@@ -177,7 +177,7 @@ class HistoryWriter:
 
     async def _write_late_report(self, report: ExecutionEnded) -> None:
         execution = await self._history.get(*report.key)
-        if execution is not None and (execution.state is State.LOST or execution == execution.without_details):
+        if execution is not None and (execution.state is ExecutionState.LOST or execution == execution.without_details):
             execution = with_result(execution, report)
             await self._write([execution], [])
         tail = _tail(report)
@@ -190,7 +190,7 @@ class HistoryWriter:
 
     async def _correct_losses(self, node: str, inventory: Inventory, at: TimeNs) -> None:
         await self._history.catch_up()
-        query = ExecutionQuery(node=node, states=frozenset({State.LOST}))
+        query = ExecutionQuery(node=node, states=frozenset({ExecutionState.LOST}))
         cursor = None
         while True:
             page = await self._history.query(query, limit=MAX_BATCH_ITEMS, cursor=cursor)

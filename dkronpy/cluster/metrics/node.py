@@ -12,7 +12,7 @@ from dkronpy import __version__
 from dkronpy.cluster.metrics.gauges import CheckResults, LeaderGauges, LeaderView
 from dkronpy.cluster.metrics.job_metrics import DEFAULT_QUANTILES, JobMetricsRenderer
 from dkronpy.cluster.metrics.statsd import Statsd
-from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner.step import Step
 
 LATENESS_BUCKETS_SECONDS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 300, 3600)
@@ -104,5 +104,5 @@ class Metrics:
                 self.lateness.observe(execution.start_delay / 1e9)
                 since_eligible = max(execution.started - execution.not_before, 0)
                 self.dispatch.observe(min(execution.start_delay, since_eligible) / 1e9)
-            if execution.finished is not None and execution.state is not State.LOST:
+            if execution.finished is not None and execution.state is not ExecutionState.LOST:
                 self.duration.observe(max(execution.finished - execution.started, 0) / 1e9)

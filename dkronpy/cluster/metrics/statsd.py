@@ -13,7 +13,7 @@ from typing import Final
 
 from prometheus_client import CollectorRegistry
 
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.units import DurationNs
 from dkronpy.util.logs import FirstFailureLogger
 from dkronpy.util.net.hosts import join_host_port
@@ -78,7 +78,7 @@ class Statsd:
         """Count an execution whose end has been recorded."""
         self.count("grpc.execution_done")
         self.count(f"runs.{execution.state.value}", job=execution.job)
-        if execution.started is None or execution.finished is None or execution.state is State.LOST:
+        if execution.started is None or execution.finished is None or execution.state is ExecutionState.LOST:
             return
         self.timing("run.duration", max(execution.finished - execution.started, 0), job=execution.job)
         self.timing("run.latency", max(execution.started - execution.fire, 0), job=execution.job)

@@ -18,7 +18,7 @@ from dkronpy.cluster.node.reporter import ExecutionReporter
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch, DispatchRejected, ExecutionEnded, ExecutionKey
 from dkronpy.core.model.runs.common_cause import find_common_cause
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
@@ -64,7 +64,7 @@ class DispatchQueue:
         if key not in self._checks:
             return False
         self._checks.pop(key).cancel()
-        self._fail(key, "killed on request", State.KILLED)
+        self._fail(key, "killed on request", ExecutionState.KILLED)
         return True
 
     async def _check(self, dispatch: Dispatch, limits: NodeLimits) -> None:
@@ -104,7 +104,7 @@ class DispatchQueue:
         self,
         key: ExecutionKey,
         reason: str,
-        state: State = State.FAILED,
+        state: ExecutionState = ExecutionState.FAILED,
         *,
         refused: bool = False,
         unable: bool = False,

@@ -139,13 +139,14 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return 0 < self.asked < self.at
 
     @property
-    def requested_at(self) -> TimeNs:
+    def since(self) -> TimeNs:
+        """When the run was requested. A standby compares all records that it copies by an attribute of this name."""
         return self.asked or self.at
 
     @property
     def origin(self) -> TriggerOrigin:
         """The details that the run's executions record."""
-        return TriggerOrigin(self.by, self.requested_at, self.type, self.description, self.data, self.parents)
+        return TriggerOrigin(self.by, self.since, self.type, self.description, self.data, self.parents)
 
 
 class KillRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

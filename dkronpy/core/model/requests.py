@@ -16,7 +16,7 @@ from dkronpy.core.model.auth.credentials import find_unusable_secrets
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.parameter import Parameter, build_trigger_env
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State, Trigger, TriggerOrigin, Usage
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk, Trigger, TriggerOrigin, Usage
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.environment import as_env
 from dkronpy.core.values.fields import (
@@ -107,7 +107,7 @@ def parse_counters(data: object) -> JobState:
 MAX_OUTPUT_PART_BYTES: Final = 1 << 20
 MAX_JSON_DATA_BYTES: Final = 100_000
 """The limit for each of `trigger_data` and `return_data`."""
-IMPORTABLE_STATES: Final = frozenset(state for state in State if state.is_final and state.may_have_run)
+IMPORTABLE_STATES: Final = frozenset(state for state in ExecutionState if state.is_final and state.may_have_run)
 
 _RunId = Annotated[int, Field(ge=1, lt=2**63)]
 _ByteCount = Annotated[int, Field(ge=0, lt=2**50)]
@@ -137,7 +137,7 @@ class ExecutionSpec(Document, frozen=True, gc=False, omit_defaults=True):
     run_id: _RunId = 0
     attempt: Annotated[int, Field(ge=1, lt=10**9)] = 1
     node_name: Text = ""
-    state: Annotated[State | None, CHOICE] = None
+    state: Annotated[ExecutionState | None, CHOICE] = None
     success: bool = False
     started_at: Time = None
     finished_at: Time = None
@@ -180,10 +180,10 @@ def parse_execution(data: object, job: str) -> tuple[Execution, OutputChunk | No
         raise SpecError([("output_size", f"is {size}, but the output has at least {end} bytes")])
     state = spec.state
     if state is None and spec.finished_at is None:
-        state = State.LOST
+        state = ExecutionState.LOST
     elif state is None:
-        state = State.SUCCESS if spec.success else State.FAILED
-    default_error = "it had not ended when it was imported" if state is State.LOST else ""
+        state = ExecutionState.SUCCESS if spec.success else ExecutionState.FAILED
+    default_error = "it had not ended when it was imported" if state is ExecutionState.LOST else ""
     execution = Execution(
         job=job,
         group=group,

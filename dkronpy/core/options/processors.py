@@ -8,8 +8,14 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.options.options import OptionReader, PluginDescription, parse_boolean, reject_nul, validate_http_url
-from dkronpy.core.options.options import Problems as Problems  # MOVED
+from dkronpy.core.options.options import (
+    OptionReader,
+    PluginDescription,
+    Problems,
+    parse_boolean,
+    reject_nul,
+    validate_http_url,
+)
 from dkronpy.core.values.units import SECOND, parse_duration
 
 # ---- The notifiers and processors that installed packages provide.

@@ -7,7 +7,7 @@ from typing import Final, TypeAlias
 from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import ExecutionSummary, RunStatistics
 from dkronpy.core.values.units import DurationNs, TimeNs
 
@@ -79,12 +79,12 @@ def _add_to_statistics(statistics: RunStatistics, execution: Execution, digested
     statistics = replace(
         statistics,
         changes=statistics.changes + 1,
-        timed_out=statistics.timed_out + (state is State.TIMED_OUT),
-        killed=statistics.killed + (state is State.KILLED),
-        lost=statistics.lost + (state is State.LOST),
+        timed_out=statistics.timed_out + (state is ExecutionState.TIMED_OUT),
+        killed=statistics.killed + (state is ExecutionState.KILLED),
+        lost=statistics.lost + (state is ExecutionState.LOST),
         cpu=statistics.cpu + (execution.usage.cpu if execution.usage else 0),
     )
-    if state is State.LOST or execution.started is None or execution.finished is None:
+    if state is ExecutionState.LOST or execution.started is None or execution.finished is None:
         return statistics
     duration = max(execution.finished - execution.started, 0)
     latency = max(execution.started - execution.fire, 0)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.dependents import remove_from_store
 from dkronpy.core.planner.missing_nodes import Blocker
@@ -39,17 +39,19 @@ def decide_external_fire(run: Execution, decision: Decision, now: TimeNs) -> Exe
     elif decision.reason is not None and decision.reason not in TOO_LATE_REASONS:
         blocker = Blocker(decision.reason, decision.obstacle)
     elif decision.reason is None or (run.count == 1 and now - run.fire <= MAX_AWAITED_FIRE_AGE_NS):
-        return replace(run, state=State.QUEUED, reason=Reason.NO_REPORT, not_before=now + decision.job.grace)
+        return replace(run, state=ExecutionState.QUEUED, reason=Reason.NO_REPORT, not_before=now + decision.job.grace)
     else:
         return mark_unreported(run, now)
-    return blocker.apply_to(run, State.SKIPPED, finished=now)
+    return blocker.apply_to(run, ExecutionState.SKIPPED, finished=now)
 
 
 def mark_unreported(run: Execution, now: TimeNs) -> Execution:
     """Return the record of a fire that no host has reported."""
     waited = format_whole_seconds(now - run.decided)
     error = f"no report came within {waited}" if run.is_waiting else "no report came"
-    return replace(run, state=State.MISSED, reason=Reason.NO_REPORT, error=error, not_before=0, finished=now, env={})
+    return replace(
+        run, state=ExecutionState.MISSED, reason=Reason.NO_REPORT, error=error, not_before=0, finished=now, env={}
+    )
 
 
 def is_reported(scheduler: SchedulerState, name: str, fire: TimeNs) -> bool:
@@ -90,7 +92,7 @@ def _apply_report(scheduler: SchedulerState, step: Step, name: str, id: str, rep
     execution = run.first
     if execution.reported != id:  # Two runs got the same id, which is next to impossible.
         _delete_report(scheduler, step, name, id)
-    elif execution.state.is_final and not (execution.state is State.LOST and report.finished is not None):
+    elif execution.state.is_final and not (execution.state is ExecutionState.LOST and report.finished is not None):
         return
     elif report.finished is not None:
         scheduler.inbox.ended.append(result_from_report(execution.key, report))
@@ -101,7 +103,7 @@ def _apply_report(scheduler: SchedulerState, step: Step, name: str, id: str, rep
 def result_from_report(key: ExecutionKey, report: HostReport) -> ExecutionEnded:
     """Convert the report of a finished run to the message that a node would have sent."""
     assert report.finished is not None, "the run has ended"
-    state = State.SUCCESS if report.success else State.FAILED
+    state = ExecutionState.SUCCESS if report.success else ExecutionState.FAILED
     result = ExecutionEnded(key, state, report.started, report.finished, report.exit_code, report.error)
     return replace(result, size=report.output_size, usage=report.usage, cause=report.cause)
 
@@ -114,7 +116,7 @@ def _add_reported_run(scheduler: SchedulerState, step: Step, job: Job, id: str, 
         report.group,
         attempt=1,
         node=report.host,
-        state=State.RUNNING,
+        state=ExecutionState.RUNNING,
         trigger=Trigger.SCHEDULE if fire else Trigger.MANUAL,
         fire=fire or started,
         decided=now,
@@ -163,7 +165,7 @@ def _match_fire(scheduler: SchedulerState, step: Step, job: Job, report: HostRep
     newest = max(before, key=lambda run: run.fire, default=None)
     if newest is None or newest.fire < missed:
         return missed, missed
-    if newest.state is State.MISSED and newest.reason == Reason.NO_REPORT and newest.count == 1:
+    if newest.state is ExecutionState.MISSED and newest.reason == Reason.NO_REPORT and newest.count == 1:
         scheduler.runs.remove_run(job.name, newest.group)
         step.drop_run(job.name, newest.group)
         return newest.fire, newest.group

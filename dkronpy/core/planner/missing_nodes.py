@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import CatchupPolicy, Job, RetryTarget
 from dkronpy.core.model.job_state import JobState, last_finished_execution
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger, parse_execution_id
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason, Trigger, parse_execution_id
 from dkronpy.core.model.runs.explanation import describe_obstacle
 from dkronpy.core.planner.placement.targeting import UNIVERSAL_EXECUTORS, CandidateNodes
 from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN, max_executions_for
@@ -39,7 +39,7 @@ class Blocker:
     absent_nodes: Sequence[str] = ()
 
     def apply_to(
-        self, run: Execution, state: State, *, not_before: TimeNs = 0, finished: TimeNs | None = None
+        self, run: Execution, state: ExecutionState, *, not_before: TimeNs = 0, finished: TimeNs | None = None
     ) -> Execution:
         """Return a copy of the run's record with the given state and this reason."""
         obstacle = None
@@ -133,7 +133,7 @@ def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
     """Return whether a dispatched fire should keep waiting for its absent node, as it would if it had been due just
     after the node disappeared. Giving up is final, even if the node later shows that the run never started."""
     job = scheduler.job_of(execution)
-    if job is None or execution.state is not State.DISPATCHED or execution.key in scheduler.kills:
+    if job is None or execution.state is not ExecutionState.DISPATCHED or execution.key in scheduler.kills:
         return False
     if execution.trigger is not Trigger.SCHEDULE or (job.retries and job.retry.on is RetryTarget.ANY):
         return False
@@ -157,16 +157,16 @@ def waiting_placeholder(run: Execution, missing: Blocker, until: TimeNs) -> Exec
     """Return the placeholder of a run that waits for a node."""
     if missing.absent_nodes:
         missing = Blocker(missing.reason, f"{join_names_with_verb(missing.absent_nodes, 'is', 'are')} away")
-    return missing.apply_to(run, State.QUEUED, not_before=until)
+    return missing.apply_to(run, ExecutionState.QUEUED, not_before=until)
 
 
 def give_up_waiting(run: Execution, job: Job, missing: Blocker, now: TimeNs) -> Execution:
     """Return the record of a run that got no node in time."""
     if not missing.absent_nodes:
-        return missing.apply_to(run, State.SKIPPED, finished=now)
+        return missing.apply_to(run, ExecutionState.SKIPPED, finished=now)
     reason = Reason.NOT_WANTED if _forbids_late_start(job, run.trigger) else missing.reason
     away = Blocker(reason, f"{join_names_with_verb(missing.absent_nodes, 'was', 'were')} away")
-    return away.apply_to(run, State.MISSED, finished=now)
+    return away.apply_to(run, ExecutionState.MISSED, finished=now)
 
 
 def _forbids_late_start(job: Job, trigger: Trigger) -> bool:

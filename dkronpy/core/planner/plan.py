@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted, Inventory, KillExecution
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner import results
 from dkronpy.core.planner.adoption import adopt_edits, purge_deleted_jobs
 from dkronpy.core.planner.backfills import start_backfills
@@ -138,7 +138,7 @@ def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Invent
         if execution.spool and execution.spool != inventory.spool:
             error = "the node came back with another spool: whether the execution ended is unknown"
             scheduler.inbox.lost.append((key, error))
-        elif execution.state is State.RUNNING:
+        elif execution.state is ExecutionState.RUNNING:
             scheduler.inbox.lost.append((key, "the node no longer knows the execution"))
         else:
             scheduler.inbox.resend[key] = None
@@ -185,10 +185,10 @@ def _apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             cancelled = replace(execution, ended_by=scheduler.kills.pop(key))
             skip_queued_run(scheduler, step, cancelled, Blocker(Reason.CANCELLED), now)
             step.handled_requests.add(("kills", key))
-        elif execution.state is State.QUEUED:
+        elif execution.state is ExecutionState.QUEUED:
             error = "ended while it waited for its next attempt"
             results.end_execution(
-                scheduler, step, replace(execution, state=State.KILLED, finished=now, error=error), now
+                scheduler, step, replace(execution, state=ExecutionState.KILLED, finished=now, error=error), now
             )
         else:
             step.kills.append(KillExecution(key, key in scheduler.forced_kills))
@@ -209,15 +209,15 @@ def _start_retries(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     while retries and retries[0][0] <= now and step.has_room(4, scheduler.runs.of_execution(retries[0][1])):
         _, key = heapq.heappop(retries)
         execution = scheduler.runs.execution(key)
-        if execution is None or execution.state is not State.QUEUED:
+        if execution is None or execution.state is not ExecutionState.QUEUED:
             continue
         job = scheduler.job_of(execution)
         if job is None:
-            result = replace(execution, state=State.KILLED, finished=now, error="the job was deleted")
+            result = replace(execution, state=ExecutionState.KILLED, finished=now, error="the job was deleted")
             results.end_execution(scheduler, step, result, now)
         elif not _end_if_undispatchable(scheduler, step, job, execution, now):
             spool = scheduler.spools.get(execution.node, "")
-            sent = replace(execution, state=State.DISPATCHED, epoch=scheduler.epoch, spool=spool)
+            sent = replace(execution, state=ExecutionState.DISPATCHED, epoch=scheduler.epoch, spool=spool)
             results.replace_execution(scheduler, step, sent)
             dispatch_execution(scheduler, step, job, sent)
 
@@ -232,7 +232,7 @@ def _resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
         key = next(iter(resend))
         del resend[key]
         execution = scheduler.runs.execution(key)
-        if execution is None or execution.state is not State.DISPATCHED or key in reported:
+        if execution is None or execution.state is not ExecutionState.DISPATCHED or key in reported:
             continue
         spool = scheduler.spools.get(execution.node)
         if spool is None or execution.spool not in ("", spool):
@@ -270,16 +270,16 @@ def _withdraw_for_deleted_job(scheduler: SchedulerState, step: Step, execution: 
         remove_from_store(scheduler, step, run)
     else:
         results.end_execution(
-            scheduler, step, Blocker(Reason.DELETED).apply_to(execution, State.SKIPPED, finished=now), now
+            scheduler, step, Blocker(Reason.DELETED).apply_to(execution, ExecutionState.SKIPPED, finished=now), now
         )
 
 
 def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
     """End the execution if it may no longer be dispatched, and return whether it was ended."""
     if scheduler.is_from_trial_restore(execution.fire):
-        result = Blocker(Reason.PAUSED).apply_to(execution, State.SKIPPED, finished=now)
+        result = Blocker(Reason.PAUSED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
     elif is_dispatch_expired(scheduler, job, execution, now):
-        result = Blocker(Reason.OUTSIDE_WINDOW).apply_to(execution, State.MISSED, finished=now)
+        result = Blocker(Reason.OUTSIDE_WINDOW).apply_to(execution, ExecutionState.MISSED, finished=now)
     else:
         return False
     results.end_execution(scheduler, step, result, now)

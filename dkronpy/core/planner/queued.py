@@ -9,7 +9,7 @@ import heapq
 from collections.abc import Sequence
 
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
-from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, Obstacle, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Obstacle, Reason, Trigger
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.external_runs import mark_unreported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
@@ -79,7 +79,9 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[i
     waiting = scheduler.runs.queued(job.name)
     fires = [fire for fire in waiting if fire.reason == Reason.NO_TARGET and fire.trigger is Trigger.SCHEDULE]
     if latest_only and len(fires) > 1:
-        return Blocker(Reason.SUPERSEDED, Obstacle(newer=fires[1].group)).apply_to(fires[0], State.MISSED, finished=now)
+        return Blocker(Reason.SUPERSEDED, Obstacle(newer=fires[1].group)).apply_to(
+            fires[0], ExecutionState.MISSED, finished=now
+        )
     _, missing = find_nodes(scheduler, job)
     if missing is None or missing.reason is not Reason.NO_TARGET or len(fires) <= MAX_FIRES_AWAITING_NODE:
         return None
@@ -148,9 +150,11 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
     if missing is not None and missing.reason is Reason.NO_TARGET:
         _finish_queued_run(scheduler, step, give_up_waiting(run, job, missing, now))
     elif _expired_without_leader(scheduler, job, run.not_before, now):
-        _finish_queued_run(scheduler, step, Blocker(Reason.OUTSIDE_WINDOW).apply_to(run, State.MISSED, finished=now))
+        _finish_queued_run(
+            scheduler, step, Blocker(Reason.OUTSIDE_WINDOW).apply_to(run, ExecutionState.MISSED, finished=now)
+        )
     else:  # A node has appeared, so the run only waits for other runs to end.
-        replace_execution(scheduler, step, Blocker(Reason.OVERLAP).apply_to(run, State.QUEUED))
+        replace_execution(scheduler, step, Blocker(Reason.OVERLAP).apply_to(run, ExecutionState.QUEUED))
         scheduler.queue.changed = True
 
 
@@ -161,7 +165,7 @@ def _expired_without_leader(scheduler: SchedulerState, job: Job, deadline: TimeN
 
 
 def skip_queued_run(scheduler: SchedulerState, step: Step, run: Execution, blocker: Blocker, now: TimeNs) -> None:
-    _finish_queued_run(scheduler, step, blocker.apply_to(run, State.SKIPPED, finished=now))
+    _finish_queued_run(scheduler, step, blocker.apply_to(run, ExecutionState.SKIPPED, finished=now))
 
 
 def _finish_queued_run(scheduler: SchedulerState, step: Step, result: Execution) -> None:

@@ -14,7 +14,7 @@ from dkronpy.core.model.job import Job, RetryTarget
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
 from dkronpy.core.options.checks import CheckStatus, check_status, is_check
 from dkronpy.core.planner.counters import count_execution
@@ -36,7 +36,9 @@ OUT_OF_CONTACT_ERROR = "its node was out of contact for too long: whether the ex
 """Why the leader gives up an execution. Later leaders recognize such records by this text."""
 MAX_POSTPONED_RESULTS = 500
 """A step that one large run has filled still takes more results of that run. This limits the search for them."""
-_RETRIED_STATES = frozenset({State.FAILED, State.TIMED_OUT, State.LOST, State.MISSED})
+_RETRIED_STATES = frozenset(
+    {ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.LOST, ExecutionState.MISSED}
+)
 
 
 def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
@@ -62,9 +64,9 @@ def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             continue
         report = inbox.started.pop(key)
         execution = scheduler.runs.execution(key)
-        if execution is not None and execution.state is State.DISPATCHED:
+        if execution is not None and execution.state is ExecutionState.DISPATCHED:
             scheduler.start_failures.clear_node(execution.node)
-            replace_execution(scheduler, step, replace(execution, state=State.RUNNING, started=report.at))
+            replace_execution(scheduler, step, replace(execution, state=ExecutionState.RUNNING, started=report.at))
 
 
 def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded, now: TimeNs) -> None:
@@ -73,7 +75,7 @@ def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded,
         report = replace(report, finished=now)
     scheduler.inbox.started.pop(report.key, None)
     execution = scheduler.runs.execution(report.key)
-    if execution is not None and execution.state is State.DISPATCHED:
+    if execution is not None and execution.state is ExecutionState.DISPATCHED:
         if report.started is not None:
             scheduler.start_failures.clear_node(execution.node)
         elif report.was_declined:
@@ -82,7 +84,11 @@ def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded,
                 execution = None
     if execution is None:
         step.late_reports.append(report)
-    elif execution.state.is_final and execution != execution.without_details and execution.state is not State.LOST:
+    elif (
+        execution.state.is_final
+        and execution != execution.without_details
+        and execution.state is not ExecutionState.LOST
+    ):
         step.results.append((execution, report))  # The node has repeated its report.
     else:
         returned = scheduler.runs[execution.job, execution.group].returned_chars if report.data else 0
@@ -105,7 +111,7 @@ def end_execution(
     """Record a result and what follows from it: counters, and a retry or the end of the run."""
     killed_by = scheduler.kills.pop(result.key, None)
     if killed_by is not None:
-        if result.state is State.KILLED:  # An empty name means that a newer run has replaced this one.
+        if result.state is ExecutionState.KILLED:  # An empty name means that a newer run has replaced this one.
             result = replace(result, ended_by=killed_by, error=result.error if killed_by else REPLACED_ERROR)
         scheduler.forced_kills.discard(result.key)
         step.handled_requests.add(("kills", result.key))
@@ -118,7 +124,7 @@ def end_execution(
     step.results.append((result, report))
     run.put(result)
     before = scheduler.state(result.job)
-    if job is not None and result.state is not State.SKIPPED:
+    if job is not None and result.state is not ExecutionState.SKIPPED:
         state = count_execution(before, result, scheduler.digest_position(job.name))
         if result.success:
             state = scheduler.observer.on_succeeded(state, job, result)
@@ -189,7 +195,7 @@ def withdraw_if_refused(scheduler: SchedulerState, step: Step, job: Job, executi
     run = scheduler.runs[execution.job, execution.group]
     if len(run.executions) == 1:
         missing = Blocker(Reason.NO_TARGET, executor_obstacle(job, [(execution.node, reason)]))
-        result = missing.apply_to(execution, State.SKIPPED, finished=now)
+        result = missing.apply_to(execution, ExecutionState.SKIPPED, finished=now)
         end_execution(scheduler, step, result, now)
         count_missed(scheduler, step, result)
         return True
@@ -261,7 +267,9 @@ def with_result(
     data = report.data
     check = CheckStatus.NONE
     if job_is_check or execution.check:
-        check = check_status(report.exit_code, exited_by_itself=report.state in (State.SUCCESS, State.FAILED))
+        check = check_status(
+            report.exit_code, exited_by_itself=report.state in (ExecutionState.SUCCESS, ExecutionState.FAILED)
+        )
     if len(data) > MAX_RETURN_DATA_CHARS - returned_chars:
         data = ""
         error = "; ".join(filter(None, (error, "the data that it returned is not kept: its run has too much")))
@@ -285,7 +293,7 @@ def with_result(
 def mark_lost(execution: Execution, now: TimeNs, error: str, *, job_is_check: bool = False) -> Execution:
     """Return the execution as lost, or as missed if its dispatch was never sent."""
     status = CheckStatus.UNKNOWN if job_is_check else CheckStatus.NONE
-    result = replace(execution, state=State.LOST, finished=now, error=error[:MAX_ERROR_CHARS], check=status)
+    result = replace(execution, state=ExecutionState.LOST, finished=now, error=error[:MAX_ERROR_CHARS], check=status)
     return _mark_missed(result) if execution.is_unsent else result
 
 
@@ -308,12 +316,12 @@ def find_never_started(executions: Iterable[Execution], inventory: Inventory, at
 
 def _mark_missed(execution: Execution) -> Execution:
     error = f"{execution.node} was away"
-    return replace(execution, state=State.MISSED, reason=Reason.NO_TARGET, error=error)
+    return replace(execution, state=ExecutionState.MISSED, reason=Reason.NO_TARGET, error=error)
 
 
 def _replaced_states(execution: Execution) -> tuple[str, ...]:
     """Return `Execution.replaced` for the time after the current state is replaced. Only `lost` is noted there."""
-    if execution.state is not State.LOST:
+    if execution.state is not ExecutionState.LOST:
         return execution.replaced
     return (*execution.replaced, f"lost at {execution.finished}: {execution.error}")
 
@@ -345,7 +353,7 @@ def plan_retry(
             return None
         choice = [name for name in others if name in reachable] or others
         node = choice[failed.group % len(choice)]
-    elif refused or failed.state in (State.LOST, State.MISSED):
+    elif refused or failed.state in (ExecutionState.LOST, ExecutionState.MISSED):
         return None
     # The limits on the base and the exponent keep the power within the range of a float.
     delay = min(job.retry.initial * min(job.retry.factor, 100.0) ** min(failed.attempt - 1, 60), job.retry.maximum)
@@ -354,7 +362,7 @@ def plan_retry(
         group=failed.group,
         attempt=failed.attempt + 1,
         node=node,
-        state=State.QUEUED,
+        state=ExecutionState.QUEUED,
         trigger=failed.trigger,
         fire=failed.fire,
         decided=now,

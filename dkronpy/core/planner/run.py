@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import RunRecord
-from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, Reason, State
+from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Reason
 from dkronpy.core.options.checks import CheckStatus, worst_status
 from dkronpy.core.values.units import TimeNs
 
@@ -210,7 +210,7 @@ def max_executions_for(run: Execution, nodes: Iterable[str]) -> int:
         run.without_details,
         attempt=100,
         node=longest,
-        state=State.TIMED_OUT,
+        state=ExecutionState.TIMED_OUT,
         not_before=now,
         started=now,
         finished=now,

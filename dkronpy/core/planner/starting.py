@@ -12,7 +12,15 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.parameter import with_defaults
-from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, USER_TRIGGERS, Execution, Obstacle, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import (
+    FIRE_TRIGGERS,
+    USER_TRIGGERS,
+    Execution,
+    ExecutionState,
+    Obstacle,
+    Reason,
+    Trigger,
+)
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.external_runs import decide_external_fire, is_reported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
@@ -84,7 +92,7 @@ def _start_or_queue(scheduler: SchedulerState, step: Step, job: Job, template: E
         else:
             _record_without_running(scheduler, step, give_up_waiting(template, job, missing, now))
     elif blocker is not None:
-        _add_run(scheduler, step, [blocker.apply_to(template, State.QUEUED)])
+        _add_run(scheduler, step, [blocker.apply_to(template, ExecutionState.QUEUED)])
     elif missing is not None:
         _skip(scheduler, step, template, missing)
     else:
@@ -190,7 +198,7 @@ def launch_run(scheduler: SchedulerState, step: Step, job: Job, template: Execut
             template,
             attempt=1,
             node=node,
-            state=State.DISPATCHED,
+            state=ExecutionState.DISPATCHED,
             reason="",
             not_before=scheduler.now if template.is_waiting else 0,
             waited_for=template.reason,
@@ -209,7 +217,7 @@ def launch_run(scheduler: SchedulerState, step: Step, job: Job, template: Execut
 
 
 def _skip(scheduler: SchedulerState, step: Step, template: Execution, blocker: Blocker) -> None:
-    state = State.MISSED if blocker.reason in TOO_LATE_REASONS else State.SKIPPED
+    state = ExecutionState.MISSED if blocker.reason in TOO_LATE_REASONS else ExecutionState.SKIPPED
     _record_without_running(scheduler, step, blocker.apply_to(template, state, finished=template.decided))
 
 

@@ -23,7 +23,7 @@ from dkronpy.core.model.nodes.messages import (
     KillExecution,
 )
 from dkronpy.core.model.records import Backfill, Cursor, RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.units import TimeNs
@@ -75,7 +75,7 @@ class Inbox:
         if message.again:
             self.resend[message.key] = None
         else:
-            self.ended.append(ExecutionEnded(message.key, State.FAILED, None, now, error=message.reason))
+            self.ended.append(ExecutionEnded(message.key, ExecutionState.FAILED, None, now, error=message.reason))
 
 
 class Decision(msgspec.Struct, frozen=True):

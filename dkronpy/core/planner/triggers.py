@@ -71,7 +71,7 @@ def _consume_trigger(
         scheduler.own_triggers.discard((name, group))
     step.triggers[name, group] = None
     job = scheduler.jobs.get(name)
-    if job is None or record.requested_at < job.created:
+    if job is None or record.since < job.created:
         return  # The job was deleted with its history.
     decision = Decision(job, record.at, record.kind, group=group, env=record.env, origin=record.origin)
     reason = _skip_reason(scheduler, job, record, now) if cancelled_by is None else Reason.CANCELLED

@@ -24,7 +24,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.values.fields import SpecError
@@ -304,7 +304,9 @@ class DrillRoutes(ContextResource, tag="cluster"):
 
     async def _find_lost_runs(self, injection: model.FaultInjection) -> list[FireFinding]:
         """Return the runs that were lost since the fault, however long before it they began."""
-        lost, _ = await self._executions.newest(ExecutionQuery(states=frozenset({State.LOST})), _MAX_LOST_EXECUTIONS)
+        lost, _ = await self._executions.newest(
+            ExecutionQuery(states=frozenset({ExecutionState.LOST})), _MAX_LOST_EXECUTIONS
+        )
         return [
             FireFinding(FireAnomaly.LOST, run.job, run.fire or run.group, f"on {run.node}: {run.error}")
             for run in reversed(lost)

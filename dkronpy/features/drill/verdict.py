@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import split_tag_count
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
@@ -89,12 +89,12 @@ def _check_fire(job: Job, fire: TimeNs, records: Sequence[Execution], logged: Co
         if record.started is not None:
             if record.started - fire >= ON_TIME_TOLERANCE_NS and record.waited_for not in _QUEUED_REASONS:
                 yield FireFinding(FireAnomaly.LATE, job.name, fire, f"by {(record.started - fire) / SECOND:.1f} s")
-        elif record.state is State.SKIPPED:
+        elif record.state is ExecutionState.SKIPPED:
             yield FireFinding(FireAnomaly.SKIPPED, job.name, fire, explain_reason(record))
-        elif record.state is State.MISSED:
+        elif record.state is ExecutionState.MISSED:
             partly = f"it ran on {', '.join(sorted(nodes))}, but not on every node: {record.error}"
             yield FireFinding(FireAnomaly.MISSED, job.name, fire, partly if nodes else explain_reason(record))
-        elif record.state is State.LOST and not logged[record.node]:
+        elif record.state is ExecutionState.LOST and not logged[record.node]:
             detail = f"it was lost on {record.node} before it was seen to start"
             yield FireFinding(FireAnomaly.MISSED, job.name, fire, detail)
         elif not record.state.is_final and record.reason not in _QUEUED_REASONS and not logged[record.node]:

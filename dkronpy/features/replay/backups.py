@@ -10,7 +10,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay import recording
 from dkronpy.features.replay.recording import ClusterRecording, RecordedJob
@@ -29,7 +29,7 @@ def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: 
     version = ""
     stored: defaultdict[str, dict[Any, Any]] = defaultdict(dict)
     executions: defaultdict[str, dict[ExecutionKey, Execution]] = defaultdict(dict)
-    older: set[tuple[str, tuple[State, ...]]] = set()
+    older: set[tuple[str, tuple[ExecutionState, ...]]] = set()
     for line in lines:
         match line:
             case BackupHeader():

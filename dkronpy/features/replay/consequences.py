@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.units import DurationNs, TimeNs, format_duration
 from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings
@@ -37,7 +37,7 @@ def check_retries(record: RecordedJob, run: RecordedRun, findings: ReplayFinding
 def _as_first_known(execution: Execution) -> Execution:
     """Return an execution as the leader first saw it: as lost, if its result only arrived later."""
     lost = when_lost(execution)
-    return execution if lost is None else replace(execution, state=State.LOST, finished=lost)
+    return execution if lost is None else replace(execution, state=ExecutionState.LOST, finished=lost)
 
 
 def _check_attempt(
@@ -78,7 +78,7 @@ def _delay(retry: Execution) -> DurationNs:
 
 def _may_be_final(failed: Execution) -> bool:
     """Whether a retry may be missing for a reason that isn't replayed, such as a lack of nodes."""
-    refused = failed.started is None and failed.state is State.FAILED
+    refused = failed.started is None and failed.state is ExecutionState.FAILED
     return refused or "no attempt follows" in failed.error or failed.reason == Reason.PAUSED or bool(failed.replaced)
 
 

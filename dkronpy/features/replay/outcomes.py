@@ -13,7 +13,7 @@ from typing import Final
 
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.values.units import SECOND
@@ -208,7 +208,7 @@ class OutcomeCheck:
     def _check_dequeue(self, record: RecordedJob, run: RecordedRun) -> None:
         first = run.first
         now = run.left_queue
-        replaced = first.state is State.SKIPPED and first.reason == Reason.SUPERSEDED
+        replaced = first.state is ExecutionState.SKIPPED and first.reason == Reason.SUPERSEDED
         if not (replaced or (first.attempt == 1 and first.not_before)):
             return
         replayed = list[str]()

@@ -21,7 +21,7 @@ from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.planner.scheduler_state import SWEEP_THRESHOLD_NS
 from dkronpy.core.planner.timing.exclusions import Exclusions
@@ -33,7 +33,7 @@ from dkronpy.storage.history.rules import FAILED_STATES, MAX_INT64, NOT_RUN_STAT
 END_OF_TIME_NS: Final = MAX_INT64
 LOOKBACK_NS: Final = DAY
 """Executions from this long before the period are read, too, because they may still be queued or in flight."""
-RETENTION_CATEGORIES: Final = ((State.SUCCESS,), FAILED_STATES, NOT_RUN_STATES)
+RETENTION_CATEGORIES: Final = ((ExecutionState.SUCCESS,), FAILED_STATES, NOT_RUN_STATES)
 _BACKLOG_SEARCH_RUNS: Final = 30
 """How many runs are searched for a fire that was decided late. The last such fire need not be the newest run."""
 _NODE_REASONS: Final = frozenset({Reason.NO_TARGET, Reason.TOO_MANY_TARGETS})
@@ -78,7 +78,9 @@ class RecordedRun:
         first = self.first
         if first.attempt:
             return first.waited_for == Reason.NO_TARGET
-        return first.reason in _NODE_REASONS or (first.state is State.MISSED and (self.waited or "away" in first.error))
+        return first.reason in _NODE_REASONS or (
+            first.state is ExecutionState.MISSED and (self.waited or "away" in first.error)
+        )
 
 
 # ---- A job.
@@ -138,7 +140,7 @@ class RecordedJob:
         successes and failures each by their own limits. The counters show whether any are gone."""
         horizon = 0
         for states, count, last in (
-            ((State.SUCCESS,), self.counters.success_count, self.counters.last_success),
+            ((ExecutionState.SUCCESS,), self.counters.success_count, self.counters.last_success),
             (FAILED_STATES, self.counters.error_count, self.counters.last_error),
         ):
             kept = self._end_times(states)
@@ -150,16 +152,16 @@ class RecordedJob:
     def complete_since(self) -> TimeNs:
         """The time from which every decided fire still has its record. Skipped fires expire, and users clear histories,
         without a trace in the counters. Old failures prove nothing, because they may be kept longer."""
-        others = self._end_times([state for state in State if state not in FAILED_STATES])
+        others = self._end_times([state for state in ExecutionState if state not in FAILED_STATES])
         return max(self.pruned_before, min(others, default=END_OF_TIME_NS))
 
-    def _end_times(self, states: Sequence[State]) -> list[TimeNs]:
+    def _end_times(self, states: Sequence[ExecutionState]) -> list[TimeNs]:
         """Return when the executions ended that were counted in one of these states."""
         executions = (each for run in self.runs for each in run.executions if not each.replaced)
         return [end for each in executions if each.state in states and (end := end_time(each))]
 
 
-def retention_category(execution: Execution) -> tuple[State, ...]:
+def retention_category(execution: Execution) -> tuple[ExecutionState, ...]:
     """Return the states whose executions the history deletes in the same order as this one."""
     return next((states for states in RETENTION_CATEGORIES if execution.state in states), ())
 

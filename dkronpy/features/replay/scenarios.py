@@ -16,7 +16,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.records import Cursor, Pause, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -110,7 +110,7 @@ class ReplayScenario:
 def _finish_run(scheduler: SchedulerState, executions: Sequence[Execution], now: TimeNs) -> list[Step]:
     """Add a run to the scheduler state, and let its last execution end as recorded. Return the steps that follow."""
     *earlier, last = sorted(executions, key=lambda execution: (execution.attempt, execution.finished or 0))
-    scheduler.add_run(Run([*earlier, replace(last, state=State.RUNNING, spool=SCENARIO_NODE)]))
+    scheduler.add_run(Run([*earlier, replace(last, state=ExecutionState.RUNNING, spool=SCENARIO_NODE)]))
     result = ExecutionEnded(last.key, last.state, last.started, last.finished or now, last.exit_code)
     scheduler.inbox.ended.append(result)
     step = plan(scheduler, now, _MAX_STEP_RECORDS)

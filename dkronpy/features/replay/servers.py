@@ -14,7 +14,7 @@ from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
-from dkronpy.core.model.runs.execution import Execution, ParentRun, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Trigger, TriggerOrigin
 from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
@@ -161,7 +161,7 @@ def _parse_execution(document: _Json) -> Execution:
         group=document["group"],
         attempt=document["attempt"],
         node=document["node_name"],
-        state=State(document["state"]),
+        state=ExecutionState(document["state"]),
         reason=document["reason"],
         trigger=Trigger(document["trigger"]),
         fire=_parse_time(document["fire_time"]),

@@ -20,7 +20,7 @@ from dkronpy.cluster.leader.resources import TermContext, TermTask
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.features.alerts.messages.mail import Mailer
@@ -85,7 +85,7 @@ class ReportTask(TermTask):
         execution = self._scheduler.runs.execution(message.key)
         job = None if execution is None else self._scheduler.job_of(execution)
         if execution is not None and job is not None:
-            running = msgspec.structs.replace(execution, state=State.RUNNING, started=message.at)
+            running = msgspec.structs.replace(execution, state=ExecutionState.RUNNING, started=message.at)
             self._queue.put_nowait((message.key, partial(self._report_start, running, job, settings)))
 
     def on_results_stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:

@@ -12,7 +12,7 @@ import msgspec
 
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.output import replace_output, store_chunks
@@ -64,7 +64,7 @@ class DeleteRuns(msgspec.Struct, frozen=True, tag="delete"):
     async def apply(self, tables: Tables) -> int:
         keys = await tables.oldest_keys(self.job, None, self.until, self.limit)
         if not keys:
-            keys = await tables.keys_ended_before(self.job, {State.SKIPPED}, self.until, self.limit)
+            keys = await tables.keys_ended_before(self.job, {ExecutionState.SKIPPED}, self.until, self.limit)
         await remove_executions(tables, keys)
         return len(keys)
 

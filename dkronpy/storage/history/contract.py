@@ -19,7 +19,7 @@ import msgspec
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.history.text import Needle
@@ -142,7 +142,7 @@ class ExecutionQuery(msgspec.Struct, frozen=True):
 
     job: str | None = None
     group: int | None = None
-    states: frozenset[State] | None = None
+    states: frozenset[ExecutionState] | None = None
     node: str | None = None
     since: TimeNs | None = None
     until: TimeNs | None = None

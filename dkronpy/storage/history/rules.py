@@ -12,15 +12,15 @@ from functools import lru_cache
 
 import msgspec
 
-from dkronpy.core.model.runs.execution import Execution, Obstacle, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, RetentionPolicy
 
-NOT_RUN_STATES = tuple(state for state in State if not state.may_have_run)
-RAN_STATES = tuple(state for state in State if state.may_have_run)
-FAILED_STATES = tuple(state for state in RAN_STATES if state.is_final and state is not State.SUCCESS)
+NOT_RUN_STATES = tuple(state for state in ExecutionState if not state.may_have_run)
+RAN_STATES = tuple(state for state in ExecutionState if state.may_have_run)
+FAILED_STATES = tuple(state for state in RAN_STATES if state.is_final and state is not ExecutionState.SUCCESS)
 """States that `RetentionPolicy.failed_count` and `failed_age` apply to."""
-ENDED_STATES = (State.SUCCESS, *FAILED_STATES)
+ENDED_STATES = (ExecutionState.SUCCESS, *FAILED_STATES)
 """The states that count in the daily statistics."""
 _NOT_FAILED_STATES = tuple(state for state in RAN_STATES if state not in FAILED_STATES)
 
@@ -57,7 +57,7 @@ def newest_first(execution: Execution) -> tuple[int, int, str, str]:
 
 def should_keep_stored(old: Execution, new: Execution) -> bool:
     """Return whether the stored record `old` stays when `new`, with the same key, is written."""
-    if new.is_recalled and old.state in ENDED_STATES and old.state is not State.LOST:
+    if new.is_recalled and old.state in ENDED_STATES and old.state is not ExecutionState.LOST:
         return True  # the store went back to older data, but the history did not
     return old == new or not may_replace(new.state, old.state) or covers(old, new) or _is_incomplete(new, old)
 
@@ -68,11 +68,11 @@ def _is_incomplete(new: Execution, old: Execution) -> bool:
     return new in (old.without_details, msgspec.structs.replace(old, ended_by="", spool="", replaced=(), declined=()))
 
 
-def may_replace(new: State, old: State) -> bool:
+def may_replace(new: ExecutionState, old: ExecutionState) -> bool:
     """Return whether a record in state `new` may replace one in state `old` with the same key."""
     if not old.is_final:
         return True
-    return new.is_final and (new is not State.LOST or old is State.LOST)
+    return new.is_final and (new is not ExecutionState.LOST or old is ExecutionState.LOST)
 
 
 def end_time(execution: Execution) -> TimeNs | None:
@@ -84,7 +84,9 @@ def end_time(execution: Execution) -> TimeNs | None:
 
 def is_deleted_until(execution: Execution, until: TimeNs) -> bool:
     """Return whether `History.delete` with this `until` deletes the execution."""
-    return execution.group <= until or (execution.state is State.SKIPPED and (end_time(execution) or until) < until)
+    return execution.group <= until or (
+        execution.state is ExecutionState.SKIPPED and (end_time(execution) or until) < until
+    )
 
 
 def day_contribution(execution: Execution) -> tuple[str, int, int] | None:
@@ -113,11 +115,11 @@ def time_range_of_days(dates: Sequence[str]) -> tuple[TimeNs, TimeNs]:
     return first * SECOND, last * SECOND + DAY - 1
 
 
-def count_by_day(dates: Sequence[str], ends: Iterable[tuple[TimeNs, State, int]]) -> list[DayCount]:
+def count_by_day(dates: Sequence[str], ends: Iterable[tuple[TimeNs, ExecutionState, int]]) -> list[DayCount]:
     """Return the counts of these UTC days. Each item of `ends` is (end time, state, number of executions)."""
     counts: Counter[tuple[str, bool]] = Counter()
     for time, state, number in ends:
-        counts[_format_day(time // DAY), state is State.SUCCESS] += number
+        counts[_format_day(time // DAY), state is ExecutionState.SUCCESS] += number
     return [DayCount(date, counts[date, True], counts[date, False]) for date in dates]
 
 
@@ -200,7 +202,7 @@ def select_for_deletion(records: Sequence[Execution], retention: RetentionPolicy
             kept.append(record)
     to_delete = sorted(expired, key=lambda record: end_time(record) or 0)
 
-    def delete_up_to(group: int, states: Sequence[State]) -> None:
+    def delete_up_to(group: int, states: Sequence[ExecutionState]) -> None:
         to_delete.extend(record for record in kept if record.state in states and record.group <= group)
         kept[:] = [record for record in kept if record.state not in states or record.group > group]
 
@@ -223,14 +225,14 @@ def select_for_deletion(records: Sequence[Execution], retention: RetentionPolicy
     return to_delete
 
 
-def count_limits(retention: RetentionPolicy) -> list[tuple[int, Sequence[State], Sequence[State]]]:
+def count_limits(retention: RetentionPolicy) -> list[tuple[int, Sequence[ExecutionState], Sequence[ExecutionState]]]:
     """Return the limits on the number of runs: (limit, states counted, states deleted beyond it)."""
     if retention.failed_count is None:
         return [(retention.count, RAN_STATES, RAN_STATES)]
     return [(retention.count, RAN_STATES, _NOT_FAILED_STATES), (retention.failed_count, FAILED_STATES, FAILED_STATES)]
 
 
-def age_limits(retention: RetentionPolicy) -> list[tuple[DurationNs | None, Sequence[State]]]:
+def age_limits(retention: RetentionPolicy) -> list[tuple[DurationNs | None, Sequence[ExecutionState]]]:
     """Return the age limits as (limit, states to which it applies)."""
     failed_age = retention.age if retention.failed_age is None else retention.failed_age
     return [(retention.age, (*_NOT_FAILED_STATES, *NOT_RUN_STATES)), (failed_age, FAILED_STATES)]

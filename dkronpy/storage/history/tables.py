@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, 
 from typing import Any, NamedTuple, TypeVar
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import SCAN_PAGE_EXECUTIONS, AuditLog, DayCount, ExecutionQuery, PagePosition
@@ -19,7 +19,7 @@ from dkronpy.storage.history.text import Needle
 
 T = TypeVar("T")
 
-States = Collection[State]
+States = Collection[ExecutionState]
 ExecutionsByKey = dict[ExecutionKey, Execution]
 Piece = tuple[int, bytes]
 """A stored part of an execution's output, as (offset, bytes). The pieces of one output do not overlap."""
@@ -102,7 +102,7 @@ class Tables(ABC):
         """Return up to three executions of the job: the last before `group`, one in `group`, and the first after it."""
 
     @abstractmethod
-    async def previous(self, job: str, state: State, group: int) -> Execution | None:
+    async def previous(self, job: str, state: ExecutionState, group: int) -> Execution | None:
         """Return the job's newest execution in `state` before `group`."""
 
     # ---- output
@@ -150,7 +150,9 @@ class Tables(ABC):
         """Return the stored counters of these days."""
 
     @abstractmethod
-    async def count_ended(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
+    async def count_ended(
+        self, jobs: frozenset[str], since: TimeNs, until: TimeNs
+    ) -> list[tuple[TimeNs, ExecutionState, int]]:
         """Count the executions of these jobs that ended between two times (inclusive), by UTC day and state. Each item
         is (any time in the day, state, count)."""
 

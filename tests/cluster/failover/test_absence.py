@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.conftest import FULL
 from tests.support.agents.cluster import Cluster
 from tests.support.processes import SECOND
@@ -47,7 +47,7 @@ def test_upgrading_an_agent_loses_no_fires(cluster: Cluster) -> None:
         found: dict[int, list[str]] = {}
         for execution in server.executions("job=only"):
             found.setdefault(execution["group"] // SECOND, []).append(execution["state"])
-        return found if all(State(state).is_final for states in found.values() for state in states) else None
+        return found if all(ExecutionState(state).is_final for states in found.values() for state in states) else None
 
     ended = until(outcomes, 60, "every run has ended")
     assert [ended.get(second) for second in range(first, last)] == [["success"]] * (last - first)

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.store.history import MAX_OUTPUT_BYTES
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.waiting import assert_soon, until
@@ -46,7 +46,7 @@ def _ended(cluster: Cluster, name: str, within: float) -> Any:
             found = _the_execution(cluster, name)
         except OSError:
             return None
-        return found if found and State(found["state"]).is_final else None
+        return found if found and ExecutionState(found["state"]).is_final else None
 
     return until(look, within, f"the run of {name} has ended")
 

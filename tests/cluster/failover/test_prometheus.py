@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.support.agents.cluster import Cluster
 from tests.support.outside.prometheus import ask
 from tests.support.processes import HOST, free_port
@@ -73,8 +73,8 @@ def test_prometheus_sums_match_the_history(make_cluster: Callable[..., Cluster],
         assert_soon(lambda: min(prometheus.ask("dkron_runs_total").values(), default=0) >= 8, 90, "every job ran on")
         cluster.any().call("POST", "/v1/pause")
 
-        def settled() -> list[State]:
-            found = [State(execution["state"]) for execution in cluster.any().executions("")]
+        def settled() -> list[ExecutionState]:
+            found = [ExecutionState(execution["state"]) for execution in cluster.any().executions("")]
             return found if all(state.is_final for state in found) else []
 
         until(settled, 90, "all runs have ended")
@@ -83,10 +83,10 @@ def test_prometheus_sums_match_the_history(make_cluster: Callable[..., Cluster],
         def differing() -> list[str]:
             counts: dict[str, Counter[str]] = {"runs": Counter(), "success": Counter(), "failure": Counter()}
             for execution in cluster.any().executions(""):
-                state, name = State(execution["state"]), execution["job_name"]
+                state, name = ExecutionState(execution["state"]), execution["job_name"]
                 if state.may_have_run:
                     counts["runs"][name] += state.is_final
-                    counts["success" if state is State.SUCCESS else "failure"][name] += state.is_final
+                    counts["success" if state is ExecutionState.SUCCESS else "failure"][name] += state.is_final
             asked = {
                 "runs": "sum by (job_name) (dkron_runs_total)",
                 "success": "sum by (job_name) (dkron_runs_success_total) > 0",

@@ -10,7 +10,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.client import Client, Conflict, NotFound, Refused
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import HistoryError
 from tests.integration.api.conftest import NOW, create, job, problem
 from tests.integration.api.runs.test_executions import ran
@@ -80,7 +80,7 @@ async def test_requests_of_dkrons_dashboard(node: ApiNode, api: TestClient) -> N
 
 async def test_dkronpy_client(node: ApiNode, api: TestClient) -> None:
     await node.state("a")
-    await node.fly(ran(NOW, State.RUNNING, job="a"))
+    await node.fly(ran(NOW, ExecutionState.RUNNING, job="a"))
     await node.grow(ran(NOW, job="a"), 0, b"fine\n")
 
     def talk() -> None:
@@ -135,7 +135,7 @@ async def test_dkronpy_client(node: ApiNode, api: TestClient) -> None:
 
 
 async def test_output_with_a_gap(node: ApiNode, api: TestClient) -> None:
-    run = ran(NOW, State.RUNNING, job="a")
+    run = ran(NOW, ExecutionState.RUNNING, job="a")
     await node.fly(run)
     await node.grow(run, 0, b"one")
     await node.grow(run, 9, b"two")

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from tests.integration.api.conftest import NOW, SECOND, create
 from tests.integration.api.runs.test_executions import listed, ran
 from tests.support.agents.api_node import ApiNode
@@ -87,7 +87,9 @@ async def test_ansible_and_php_read_each_start_as_text(node: ApiNode, api: TestC
     await create(api)
     skipped = NOW + 10 * SECOND
     await node.finish(ran(NOW))
-    await node.finish(Execution("job1", skipped, state=State.SKIPPED, reason="overlap", fire=skipped, decided=skipped))
-    await node.fly(ran(NOW + 20 * SECOND, State.RUNNING))
+    await node.finish(
+        Execution("job1", skipped, state=ExecutionState.SKIPPED, reason="overlap", fire=skipped, decided=skipped)
+    )
+    await node.fly(ran(NOW + 20 * SECOND, ExecutionState.RUNNING))
     starts = sorted(execution["started_at"] for execution in await listed(api, "/v1/jobs/job1/executions"))
     assert starts == ["2026-11-18T11:06:40.000002Z", "2026-11-18T11:07:00.000002Z"]

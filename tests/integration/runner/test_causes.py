@@ -10,7 +10,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.runner.conftest import Agent
 from tests.support.processes import free_port
 
@@ -60,8 +60,8 @@ async def test_a_request_that_times_out_has_a_cause_only_without_a_connection(ag
         port = server.getsockname()[1]
         config = {"executor": "http", "method": "GET", "url": f"http://127.0.0.1:{port}/", "timeout": "1s"}
         connected, unconnected = await agent.run(**config), await agent.run(**config)
-    assert (connected.state, connected.cause) == (State.TIMED_OUT, "")
-    assert unconnected.state is State.TIMED_OUT
+    assert (connected.state, connected.cause) == (ExecutionState.TIMED_OUT, "")
+    assert unconnected.state is ExecutionState.TIMED_OUT
     assert re.search(f"1s.*127.0.0.1:{port}.*connection$", unconnected.error)
     assert unconnected.cause == f"port {port} on {unconnected.key[3]} can't be reached"
 
@@ -72,4 +72,4 @@ async def test_the_body_of_a_response_is_no_cause(agent: Agent):
 
     async with RawTestServer(answer) as server:
         ended = await agent.run(executor="http", method="GET", url=str(server.make_url("/")))
-    assert (ended.state, ended.cause) == (State.FAILED, "")
+    assert (ended.state, ended.cause) == (ExecutionState.FAILED, "")

@@ -10,7 +10,7 @@ import time
 import pytest
 
 from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionStarted
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.runner.directories import MAX_DIRECTORIES_PER_JOB
 from tests.integration.runner.conftest import Agent
 
@@ -71,7 +71,7 @@ async def test_the_last_source_of_pwd_sets_the_working_directory(agent: Agent):
     assert (await ended(agent, order(script, group=3, env=job, cwd="/bin/.."))).tail.endswith(b" a,B=c\n")
     nowhere = await ended(agent, order('pwd; [ "$(pwd)" = "$PWD" ]', group=4, trigger={"PWD": "/no/such"}))
     assert nowhere.tail.endswith(b"/runs/dir/4-1-n%2F1\n")
-    assert nowhere.state is State.SUCCESS
+    assert nowhere.state is ExecutionState.SUCCESS
 
 
 RETURNED = [
@@ -91,7 +91,7 @@ RETURNED = [
 async def test_return_data(agent: Agent):
     for group, (script, data, problem) in enumerate(RETURNED, 1):
         run = await ended(agent, order(script, group=group))
-        assert (run.state, run.data) == (State.SUCCESS, data), script
+        assert (run.state, run.data) == (ExecutionState.SUCCESS, data), script
         assert problem in run.error
         assert bool(run.error) == bool(problem)
 

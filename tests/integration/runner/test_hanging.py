@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.core.model.nodes.messages import Dispatch
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.runner.conftest import Agent, pidfd
 from tests.support.faults.hanging import Outside, own_mounts
 from tests.support.processes import free_port
@@ -41,7 +41,7 @@ async def start_beside(agent: Agent, *orders: Dispatch) -> None:
     async with asyncio.timeout(10):
         assert await agent.runner.start(orders) == {}
         for _ in range(2):
-            assert (await agent.run("true")).state is State.SUCCESS
+            assert (await agent.run("true")).state is ExecutionState.SUCCESS
 
 
 def script(path: Path, text: str) -> str:
@@ -58,7 +58,7 @@ async def test_a_silent_name_server(agent: Agent, outside: Outside):
     for host in ("localhost", "127.0.0.1"):
         ended = await agent.run(executor="http", method="GET", url=f"http://{host}:{free_port()}/", timeout="10s")
         assert b"Connection refused" in ended.tail
-    assert {(await agent.end(check.key)).state for check in checks} == {State.TIMED_OUT}
+    assert {(await agent.end(check.key)).state for check in checks} == {ExecutionState.TIMED_OUT}
     await agent.runner.ack([event.key for event in agent.events])
     with pidfd(agent.runner.pid) as gone:
         await agent.runner.close()
@@ -79,7 +79,7 @@ async def test_a_network_drive_that_hangs(agent: Agent, outside: Outside, tmp_pa
     ]
     orders = [agent.order(way.pop("command"), shell="false", timeout="1s", **way) for way in ways]
     await start_beside(agent, *orders)
-    assert [(await agent.end(order.key)).state for order in orders] == [State.TIMED_OUT] * len(ways)
+    assert [(await agent.end(order.key)).state for order in orders] == [ExecutionState.TIMED_OUT] * len(ways)
 
 
 async def test_a_run_that_waits_for_a_drive_outlives_the_runner(agent: Agent, outside: Outside, tmp_path: Path):
@@ -88,7 +88,7 @@ async def test_a_run_that_waits_for_a_drive_outlives_the_runner(agent: Agent, ou
     await agent.kill_runner()
     await agent.connect()
     assert await agent.runner.kill(order.key)
-    assert (await agent.end(order.key)).state is State.KILLED
+    assert (await agent.end(order.key)).state is ExecutionState.KILLED
 
 
 async def test_a_command_beyond_a_drive_starts_like_any_other(agent: Agent, outside: Outside, tmp_path: Path):
@@ -99,7 +99,7 @@ async def test_a_command_beyond_a_drive_starts_like_any_other(agent: Agent, outs
     for path in ("/bin", f"{drive}:/bin"):
         config = {"env": f"PATH={path},LANG=C", "payload": "aGk=", "cwd": "/usr"}
         ended = await agent.run(f'sh -c "{facts}"', shell="false", su="nobody", **config)
-        assert ended.state is State.SUCCESS
+        assert ended.state is ExecutionState.SUCCESS
         outputs.append(ended.tail.decode())
     assert outputs[0] == outputs[1]
     assert outputs[0].startswith(f"uid={pwd.getpwnam('nobody').pw_uid}(nobody)")
@@ -115,10 +115,10 @@ async def test_a_user_database_that_hangs(agent: Agent, outside: Outside):
     waiting, killed, limited = (agent.order("id -un", su="nobody", timeout=limit) for limit in ("1h", "1h", "1s"))
     await start_beside(agent, waiting, killed, limited)
     assert await agent.runner.kill(killed.key)
-    assert (await agent.end(killed.key)).state is State.KILLED
+    assert (await agent.end(killed.key)).state is ExecutionState.KILLED
     ended = await agent.end(limited.key)
     assert re.search(r"user database.*1s", ended.error)
-    assert ended.state is State.FAILED
+    assert ended.state is ExecutionState.FAILED
     outside.give_up()
     assert (await agent.end(waiting.key)).tail == b"nobody\n"
 
@@ -129,5 +129,5 @@ async def test_certificates_on_a_drive_that_hangs(agent: Agent, outside: Outside
     check = agent.order(executor="http", method="GET", url=url, timeout="1s", tlsRootCAsFile=str(authorities))
     await start_beside(agent, check)
     ended = await agent.end(check.key)
-    assert ended.state is State.TIMED_OUT
+    assert ended.state is ExecutionState.TIMED_OUT
     assert re.search(r"drive.*TLS", ended.error)

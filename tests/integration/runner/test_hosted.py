@@ -8,7 +8,7 @@ import signal
 
 import pytest
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.support.packages import install
 
 WAIT = """
@@ -55,7 +55,7 @@ async def test_a_run_survives_the_death_of_its_runner(agent, tmp_path):
     (tmp_path / "file").touch()
     ended = await agent.end(key)
     assert agent.output(key) == b"waiting\nfound\n"
-    assert ended.state in (State.SUCCESS, State.LOST)  # older kernels don't tell the exit code
+    assert ended.state in (ExecutionState.SUCCESS, ExecutionState.LOST)  # older kernels don't tell the exit code
 
 
 @pytest.mark.parametrize(("force", "grace"), [(False, 10), (True, 0)])
@@ -64,12 +64,12 @@ async def test_the_executor_ends_a_run_itself(agent, tmp_path, force, grace):
     key = await waiting(agent, tmp_path / "file")
     assert await agent.runner.kill(key, force=force)
     ended = await agent.end(key)
-    assert ended.state == State.KILLED
+    assert ended.state == ExecutionState.KILLED
     assert agent.output(key) == f"waiting\nending within {grace} s\ndkron: killed on request\n".encode()
 
 
 async def test_a_node_without_the_executor_says_so(agent):
     await agent.connect()
     ended = await agent.run(executor="gone")
-    assert (ended.state, ended.exit_code) == (State.FAILED, 127)
+    assert (ended.state, ended.exit_code) == (ExecutionState.FAILED, 127)
     assert re.fullmatch(rb"dkron: .*executor gone.*install.*\n", ended.tail)

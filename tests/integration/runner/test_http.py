@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, OutputGrew
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.runner.conftest import Agent
 from tests.support.processes import free_port
 
@@ -97,20 +97,20 @@ async def request(agent: Agent, url: str, **config: str) -> ExecutionEnded:
 @pytest.mark.parametrize(
     ("path", "config", "state", "words"),
     [
-        ("/code/200", {}, State.SUCCESS, ""),
-        ("/code/201", {}, State.SUCCESS, ""),
-        ("/code/500", {}, State.FAILED, "the server answered 500, expected 2xx"),
-        ("/code/404", {"expectCode": "404, 410"}, State.SUCCESS, ""),
-        ("/code/200", {"expectCode": "201,204"}, State.FAILED, "the server answered 200, expected 201, 204"),
-        ("/code/200", {"expectBody": "^answer of .*200$"}, State.SUCCESS, ""),
-        ("/code/200", {"expectBody": "question"}, State.FAILED, "match 'question'"),
-        ("/code/200", {"expectBody": "(a"}, State.FAILED, "executor_config.expectBody"),
-        ("/redirect", {}, State.SUCCESS, ""),
-        ("/code/200", {"method": "get", "debug": "true"}, State.SUCCESS, ""),
+        ("/code/200", {}, ExecutionState.SUCCESS, ""),
+        ("/code/201", {}, ExecutionState.SUCCESS, ""),
+        ("/code/500", {}, ExecutionState.FAILED, "the server answered 500, expected 2xx"),
+        ("/code/404", {"expectCode": "404, 410"}, ExecutionState.SUCCESS, ""),
+        ("/code/200", {"expectCode": "201,204"}, ExecutionState.FAILED, "the server answered 200, expected 201, 204"),
+        ("/code/200", {"expectBody": "^answer of .*200$"}, ExecutionState.SUCCESS, ""),
+        ("/code/200", {"expectBody": "question"}, ExecutionState.FAILED, "match 'question'"),
+        ("/code/200", {"expectBody": "(a"}, ExecutionState.FAILED, "executor_config.expectBody"),
+        ("/redirect", {}, ExecutionState.SUCCESS, ""),
+        ("/code/200", {"method": "get", "debug": "true"}, ExecutionState.SUCCESS, ""),
     ],
 )
 async def test_success_depends_on_the_expected_response(
-    agent: Agent, url: str, path: str, config: dict[str, str], state: State, words: str
+    agent: Agent, url: str, path: str, config: dict[str, str], state: ExecutionState, words: str
 ):
     ended = await request(agent, url + path, **config)
     assert (ended.state, ended.exit_code) == (state, None)
@@ -138,13 +138,13 @@ async def test_an_http_execution_starts_without_a_process(agent: Agent, url: str
 async def test_the_body_is_the_output(agent: Agent, url: str):
     key = await agent.start(executor="http", method="GET", url=url + "/large", expectBody="^x{100}")
     ended = await agent.end(key)
-    assert (ended.state, ended.size, ended.tail) == (State.SUCCESS, 5_000_000, b"")
+    assert (ended.state, ended.size, ended.tail) == (ExecutionState.SUCCESS, 5_000_000, b"")
     assert 1 << 20 <= len(agent.output(key)) <= 2 << 20
 
 
 async def test_a_request_that_times_out_keeps_the_partial_body(agent: Agent, url: str):
     ended = await request(agent, url + "/slow", timeout="2s")
-    assert (ended.state, ended.tail) == (State.TIMED_OUT, f"begun\ndkron: {ended.error}\n".encode())
+    assert (ended.state, ended.tail) == (ExecutionState.TIMED_OUT, f"begun\ndkron: {ended.error}\n".encode())
     assert ended.error.startswith("no complete response within 2s: ")
 
 
@@ -153,7 +153,7 @@ async def test_an_http_execution_can_be_killed(agent: Agent, url: str):
     await agent.until(lambda: agent.heard(OutputGrew, key))
     assert await agent.runner.kill(key)
     ended = await agent.end(key)
-    assert (ended.state, ended.error) == (State.KILLED, "killed on request")
+    assert (ended.state, ended.error) == (ExecutionState.KILLED, "killed on request")
     assert ended.tail == b"begun\ndkron: killed on request\n"
 
 
@@ -164,7 +164,7 @@ async def test_an_http_execution_is_lost_with_its_runner(agent: Agent, url: str)
     await agent.connect()
     ended = agent.status(key).ended
     assert ended is not None
-    assert ended.state is State.LOST
+    assert ended.state is ExecutionState.LOST
     assert "during the request" in ended.error
     assert ended.tail == f"begun\ndkron: {ended.error}\n".encode()
 
@@ -172,7 +172,7 @@ async def test_an_http_execution_is_lost_with_its_runner(agent: Agent, url: str)
 async def test_a_server_that_does_not_listen(agent: Agent):
     port = free_port()
     ended = await request(agent, f"http://127.0.0.1:{port}/")
-    assert ended.state is State.FAILED
+    assert ended.state is ExecutionState.FAILED
     assert f"http://127.0.0.1:{port}/" in ended.error
     assert "refused" in ended.error or "Connect" in ended.error
     assert re.fullmatch(f"dkron: GET http://127.0.0.1:{port}/: .*Connection refused\n", ended.tail.decode())
@@ -180,9 +180,9 @@ async def test_a_server_that_does_not_listen(agent: Agent):
 
 async def test_a_slow_pattern_does_not_block_other_executions(agent: Agent, url: str):
     ended = await request(agent, url + "/many-a", expectBody="(a+)+$")
-    assert ended.state is State.FAILED
+    assert ended.state is ExecutionState.FAILED
     assert "use a simpler pattern" in ended.error
-    assert (await request(agent, url + "/many-a", expectBody="a+b$")).state is State.SUCCESS
+    assert (await request(agent, url + "/many-a", expectBody="a+b$")).state is ExecutionState.SUCCESS
     assert (await agent.run("echo fine")).tail == b"fine\n"
 
 
@@ -193,13 +193,13 @@ async def test_certificates_are_verified_by_default(agent: Agent, tmp_path: Path
     server, url = await serve(tls)
     try:
         refused = await request(agent, url + "/code/200")
-        assert refused.state is State.FAILED
+        assert refused.state is ExecutionState.FAILED
         assert "certificate" in refused.error.lower()
-        assert (await request(agent, url + "/code/200", tlsNoVerifyPeer="true")).state is State.SUCCESS
+        assert (await request(agent, url + "/code/200", tlsNoVerifyPeer="true")).state is ExecutionState.SUCCESS
         known = await request(agent, url + "/code/200", tlsRootCAsFile=str(files.certificate))
-        assert known.state is State.SUCCESS
+        assert known.state is ExecutionState.SUCCESS
         missing = await request(agent, url + "/code/200", tlsRootCAsFile=str(tmp_path / "missing.pem"))
-        assert missing.state is State.FAILED
+        assert missing.state is ExecutionState.FAILED
         assert "missing.pem" in missing.error
     finally:
         await server.cleanup()
@@ -235,8 +235,8 @@ async def test_a_client_certificate(agent: Agent, tmp_path: Path):
     server, url = await serve(tls)
     try:
         roots = {"tlsRootCAsFile": str(files.certificate)}
-        assert (await request(agent, url + "/code/200", **roots)).state is State.FAILED
+        assert (await request(agent, url + "/code/200", **roots)).state is ExecutionState.FAILED
         shown = {"tlsCertificateFile": str(files.certificate), "tlsCertificateKeyFile": str(files.key)}
-        assert (await request(agent, url + "/code/200", **roots, **shown)).state is State.SUCCESS
+        assert (await request(agent, url + "/code/200", **roots, **shown)).state is ExecutionState.SUCCESS
     finally:
         await server.cleanup()

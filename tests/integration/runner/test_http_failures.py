@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import parse_http
 from dkronpy.runner.http import HttpJobClient, HttpOutcome
 from tests.support.certificates import equip, make_certificates
@@ -34,7 +34,7 @@ async def get(url: str, **config: str) -> HttpOutcome:
 async def failure(url: str, **config: str) -> str:
     """Return what the error says after the request."""
     outcome = await get(url, **config)
-    assert (outcome.state, outcome.note) == (State.FAILED, outcome.error)
+    assert (outcome.state, outcome.note) == (ExecutionState.FAILED, outcome.error)
     request, _, reason = outcome.error.partition(": ")
     assert request == f"GET {url}"
     return reason
@@ -91,7 +91,7 @@ async def test_a_chunk_that_breaks_later():
 
 async def test_a_long_header_is_no_failure():
     async with raw_server(OK.replace(b"\r\n", b"\r\nContent-Security-Policy: " + b"x" * 20_000 + b"\r\n", 1)) as server:
-        assert await get(f"http://{server.address}/") == HttpOutcome(State.SUCCESS)
+        assert await get(f"http://{server.address}/") == HttpOutcome(ExecutionState.SUCCESS)
 
 
 async def test_a_request_without_an_answer_is_not_sent_again():
@@ -176,7 +176,7 @@ async def test_faults_of_certificates(tmp_path: Path):
 async def test_a_timeout_names_its_phase(scheme: str, answer: bytes, phase: str):
     async with raw_server(answer, stall) as server:
         outcome = await get(f"{scheme}://{server.address}/", timeout="1s")
-    assert outcome.state is State.TIMED_OUT
+    assert outcome.state is ExecutionState.TIMED_OUT
     assert re.search(f"1s: {phase.format(server.address)}", outcome.error)
 
 

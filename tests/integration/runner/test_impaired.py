@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.core.model.nodes.messages import ExecutionStarted, OutputGrew
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.runner.protocol import RunnerError
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support import forked
@@ -67,7 +67,7 @@ async def test_a_run_survives_its_runner_without_pidfds_splice_and_fallocate(age
     assert agent.status(key).ended is None
     release(agent)
     ended = await agent.end(key)
-    assert ended.state is State.LOST  # only a pidfd tells the exit code
+    assert ended.state is ExecutionState.LOST  # only a pidfd tells the exit code
     assert ended.tail == f"before\nafter\ndkron: {ended.error}\n".encode()
 
 
@@ -83,8 +83,8 @@ async def test_an_exception_at_the_start_of_a_run_only_fails_that_run(agent: Age
     await agent.connect()
     for word, error in (("reading", "executor_config: can't be read"), ("starting", "can't start the command")):
         ended = await agent.run(f"fail-{word}")
-        assert (ended.state, ended.error) == (State.FAILED, f"{error}: ZeroDivisionError: fail-{word}")
-    assert (await agent.run("true")).state is State.SUCCESS
+        assert (ended.state, ended.error) == (ExecutionState.FAILED, f"{error}: ZeroDivisionError: fail-{word}")
+    assert (await agent.run("true")).state is ExecutionState.SUCCESS
     assert not agent.lost.is_set()
 
 
@@ -99,7 +99,7 @@ async def test_the_exception_that_ends_a_runner_is_in_the_error_of_the_lost_run(
     impair("old_python")
     await agent.connect()
     ended = await agent.end(order.key)
-    assert ended.state is State.LOST
+    assert ended.state is ExecutionState.LOST
     assert re.search(r"runner died.*ZeroDivisionError: fail-ending", ended.error)
     assert not (agent.spool / "runner.died").exists()
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.runner.conftest import Agent
 
 SCRIPTS = {
@@ -28,11 +28,11 @@ SCRIPTS = {
 async def test_the_runner_and_the_next_one_continue(agent: Agent, script: str):
     for killed in (False, True):
         run = await agent.run(script, run_dir="true", output_file="true")
-        assert run.state is State.SUCCESS
+        assert run.state is ExecutionState.SUCCESS
         if killed:
             await agent.kill_runner()
             await agent.connect()
-            assert agent.status(run.key).ended.state is State.SUCCESS
+            assert agent.status(run.key).ended.state is ExecutionState.SUCCESS
         await agent.runner.ack([run.key])
-        assert (await agent.run("true")).state is State.SUCCESS
+        assert (await agent.run("true")).state is ExecutionState.SUCCESS
         assert not agent.lost.is_set()

@@ -14,7 +14,7 @@ import pytest
 from aiohttp import web
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.runner.conftest import Agent, fifo, release
 
 SECRET = "hunter2,B=\"'x"
@@ -124,7 +124,7 @@ async def test_a_request_gets_secrets_in_its_headers_and_body(agent: Agent, url:
     config = {"executor": "http", "method": "POST", "url": url, "headers": headers, "body": body}
     ended = await agent.end(await start(agent, **config))
     digest = hashlib.sha256(sent.encode()).hexdigest()
-    assert (ended.state, ended.tail.decode()) == (State.SUCCESS, f"{digest} Bearer ***pw=***&pin=123")
+    assert (ended.state, ended.tail.decode()) == (ExecutionState.SUCCESS, f"{digest} Bearer ***pw=***&pin=123")
     assert holders(agent) == []
 
 
@@ -135,17 +135,21 @@ async def test_a_url_gets_secrets_and_no_answer_or_error_shows_them(agent: Agent
         return await agent.end(order.key)
 
     ended = await get(url.replace("//", "//ann:{{secret: db}}@") + "/{{secret: db}}?t={{secret: db}}")
-    assert (ended.state, ended.tail) == (State.SUCCESS, b"True True /***?t=***")
+    assert (ended.state, ended.tail) == (ExecutionState.SUCCESS, b"True True /***?t=***")
     ended = await get("{{secret: db}}", f"{url}/hooks/hunter2?t=1\n")
-    assert (ended.state, ended.tail) == (State.SUCCESS, b"False False ***")
+    assert (ended.state, ended.tail) == (ExecutionState.SUCCESS, b"False False ***")
     ended = await get(url.replace("http:", "https:") + "/{{secret: db}}", "hunter2" * 30)
     assert (ended.state, "/{{secret: db}}: no TLS" in ended.error, "hunter2" in str(ended)) == (
-        State.FAILED,
+        ExecutionState.FAILED,
         True,
         False,
     )
     ended = await get("{{secret: db}}", "hunter2")
-    assert (ended.state, "dkron secret set db" in ended.error, "hunter2" in str(ended)) == (State.FAILED, True, False)
+    assert (ended.state, "dkron secret set db" in ended.error, "hunter2" in str(ended)) == (
+        ExecutionState.FAILED,
+        True,
+        False,
+    )
     assert holders(agent) == []
 
 
@@ -157,5 +161,5 @@ async def test_a_url_that_an_earlier_release_has_stored_gets_no_secret(agent: Ag
 
 async def test_a_placeholder_without_a_value_is_never_used_as_it_is(agent: Agent):
     ended = await agent.run("echo $A", env="A={{secret: db}}")
-    assert (ended.state, ended.started) == (State.FAILED, None)
+    assert (ended.state, ended.started) == (ExecutionState.FAILED, None)
     assert "db" in ended.error

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.core.model.nodes.messages import Dispatch, ExecutionStarted, OutputGrew
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.runner.conftest import Agent, alive, fifo, release
 from tests.support.waiting import eventually
 
@@ -22,16 +22,16 @@ root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become anothe
 @pytest.mark.parametrize(
     ("command", "state", "code", "error"),
     [
-        ("exit 0", State.SUCCESS, 0, ""),
-        ("exit 1", State.FAILED, 1, ""),
-        ("exit 200", State.FAILED, 200, ""),
-        ("kill -9 $$", State.FAILED, 137, "SIGKILL"),
-        ("kill -SEGV $$", State.FAILED, 139, "SIGSEGV"),
-        ("kill -PIPE $$", State.FAILED, 141, "SIGPIPE"),
-        ("kill -40 $$", State.FAILED, 168, "signal 40"),
+        ("exit 0", ExecutionState.SUCCESS, 0, ""),
+        ("exit 1", ExecutionState.FAILED, 1, ""),
+        ("exit 200", ExecutionState.FAILED, 200, ""),
+        ("kill -9 $$", ExecutionState.FAILED, 137, "SIGKILL"),
+        ("kill -SEGV $$", ExecutionState.FAILED, 139, "SIGSEGV"),
+        ("kill -PIPE $$", ExecutionState.FAILED, 141, "SIGPIPE"),
+        ("kill -40 $$", ExecutionState.FAILED, 168, "signal 40"),
     ],
 )
-async def test_exit_codes_and_signals(agent: Agent, command: str, state: State, code: int, error: str):
+async def test_exit_codes_and_signals(agent: Agent, command: str, state: ExecutionState, code: int, error: str):
     ended = await agent.run(command)
     assert (ended.state, ended.exit_code) == (state, code)
     assert error in ended.error
@@ -126,7 +126,7 @@ async def test_the_result_says_why_a_command_cannot_start(
         (agent.spool / name).chmod(0o755)
     config = {key: value.replace("{spool}", str(agent.spool)) for key, value in config.items()}
     ended = await agent.run(executor="shell", **config)
-    assert (ended.state, ended.started, ended.exit_code) == (State.FAILED, None, code)
+    assert (ended.state, ended.started, ended.exit_code) == (ExecutionState.FAILED, None, code)
     assert words in ended.error
     assert ended.tail == f"dkron: {ended.error}\n".encode() == agent.output(ended.key)
     assert (ended.size, ended.sha256) == (len(ended.tail), hashlib.sha256(ended.tail).hexdigest())
@@ -211,7 +211,7 @@ async def test_a_timeout_ends_grandchildren_too(agent: Agent):
         f"setsid sh -c 'echo $$ >> {pids}; exec sleep 1000' & wait",
         timeout="1500ms",
     )
-    assert (ended.state, ended.exit_code) == (State.TIMED_OUT, 143)
+    assert (ended.state, ended.exit_code) == (ExecutionState.TIMED_OUT, 143)
     assert "timeout of 1.5s" in ended.error
     assert 1.4 <= (ended.finished - (ended.started or 0)) / 1e9 < 30
     left = [int(pid) for pid in pids.read_text().split()]
@@ -225,7 +225,7 @@ async def test_a_job_that_ignores_term_is_killed_after_the_grace(agent: Agent):
     assert await agent.runner.kill(key)
     assert await agent.runner.kill(key)
     ended = await agent.end(key)
-    assert (ended.state, ended.exit_code) == (State.KILLED, 137)
+    assert (ended.state, ended.exit_code) == (ExecutionState.KILLED, 137)
     assert ended.error == "killed on request"
     assert not await agent.runner.kill(key)
 
@@ -236,7 +236,7 @@ async def test_a_job_has_the_grace_to_clean_up_after_term(agent: Agent):
     await agent.runner.kill(key)
     ended = await agent.end(key)
     assert (ended.state, ended.exit_code, ended.tail) == (
-        State.KILLED,
+        ExecutionState.KILLED,
         5,
         b"ready\ncleaned\ndkron: killed on request\n",
     )
@@ -259,7 +259,7 @@ async def test_child_processes_have_the_grace_too(agent: Agent):
     await agent.until(lambda: agent.heard(OutputGrew, key))
     await agent.runner.kill(key)
     ended = await agent.end(key)
-    assert (ended.state, ended.exit_code) == (State.KILLED, 143)
+    assert (ended.state, ended.exit_code) == (ExecutionState.KILLED, 143)
     assert b"cleaned\n" in ended.tail
 
 
@@ -272,7 +272,7 @@ async def test_an_execution_killed_before_its_start_never_starts(agent: Agent):
     await agent.runner.start(specs)
     assert await agent.runner.kill(specs[-1].key)
     ended = await agent.end(specs[-1].key)
-    assert (ended.state, ended.exit_code) == (State.KILLED, None if ended.started is None else 143)
+    assert (ended.state, ended.exit_code) == (ExecutionState.KILLED, None if ended.started is None else 143)
     for spec in specs[:-1]:
         await agent.runner.kill(spec.key)
 
@@ -281,13 +281,13 @@ async def test_more_memory_than_allowed_ends_the_execution(agent: Agent):
     hog = "x = bytearray(120 << 20); import time; print('full', flush=True); time.sleep(1000)"
     pid_file = agent.spool / "pid"
     ended = await agent.run(f'setsid python3 -c "{hog}" & echo $! > {pid_file}; wait', mem_limit="60MB")
-    assert (ended.state, ended.exit_code) == (State.KILLED, 137)
+    assert (ended.state, ended.exit_code) == (ExecutionState.KILLED, 137)
     assert "mem_limit of 61440 KiB" in ended.error
     await eventually(lambda: not alive(int(pid_file.read_text())))
 
 
 async def test_less_memory_than_allowed_does_not(agent: Agent):
-    assert (await agent.run("sleep 1.5", mem_limit="60MB")).state is State.SUCCESS
+    assert (await agent.run("sleep 1.5", mem_limit="60MB")).state is ExecutionState.SUCCESS
 
 
 async def test_two_hundred_executions_at_once(agent: Agent):
@@ -309,5 +309,5 @@ async def test_only_a_fault_of_the_node_declines_an_order(agent: Agent) -> None:
         ended = await agent.run("true")
     finally:
         resource.prlimit(agent.runner.pid, resource.RLIMIT_NOFILE, usual)
-    assert (ended.state, ended.started, ended.was_declined) == (State.FAILED, None, True)
+    assert (ended.state, ended.started, ended.was_declined) == (ExecutionState.FAILED, None, True)
     assert "Too many open files" in ended.error

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from dkronpy.core.model.nodes.messages import Dispatch
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.journal import Accepted
@@ -26,7 +26,7 @@ class Listener:
     """Remembers the result. Other events don't matter here."""
 
     def __init__(self) -> None:
-        self.result: asyncio.Future[State] = asyncio.get_running_loop().create_future()
+        self.result: asyncio.Future[ExecutionState] = asyncio.get_running_loop().create_future()
 
     def on_started(self, execution: LocalExecution, spawned: Any) -> None:
         execution.spawned = spawned
@@ -38,7 +38,7 @@ class Listener:
         self.exit = exited
 
     def on_finished(
-        self, _execution: LocalExecution, state: State, _exit_code: int | None = None, _error: str = ""
+        self, _execution: LocalExecution, state: ExecutionState, _exit_code: int | None = None, _error: str = ""
     ) -> None:
         self.result.set_result(state)
 
@@ -63,7 +63,7 @@ def ended(supervisor: ProcessSupervisor, spool: Path, timeout: int = 0) -> Local
 async def test_what_has_ended_in_time_does_not_time_out(supervisor: ProcessSupervisor, tmp_path: Path):
     ended(supervisor, tmp_path / "out", timeout=10**8)
     async with asyncio.timeout(10):
-        assert await supervisor._listener.result is State.SUCCESS
+        assert await supervisor._listener.result is ExecutionState.SUCCESS
 
 
 async def test_the_next_runner_learns_of_an_end_before_it_is_handled(supervisor: ProcessSupervisor, tmp_path: Path):
@@ -76,4 +76,4 @@ async def test_the_next_runner_learns_of_an_end_before_it_is_handled(supervisor:
     supervisor.poll()
     assert execution.exited == exited
     assert exited.at <= reaped
-    assert await supervisor._listener.result is State.SUCCESS
+    assert await supervisor._listener.result is ExecutionState.SUCCESS

@@ -16,7 +16,7 @@ import pytest
 
 from dkronpy.cluster.node.runner_client import RunnerClient
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, OutputGrew
-from dkronpy.core.model.runs.execution import RECALLED_ERROR, State
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, ExecutionState
 from dkronpy.runner.journal import Journal, Spawned
 from dkronpy.runner.protocol import MAX_MESSAGE_BYTES, RunnerError
 from dkronpy.runner.spool import spool_name
@@ -43,10 +43,10 @@ def counted(output: bytes) -> bytes:
     return b"".join(b"line %d\n" % i for i in range(1, output.count(b"\n"))) + b"end\n"
 
 
-def expected_of_adopted(code: int) -> tuple[State, int | None]:
+def expected_of_adopted(code: int) -> tuple[ExecutionState, int | None]:
     if not KERNEL_TELLS:
-        return State.LOST, None
-    return (State.FAILED if code else State.SUCCESS), code
+        return ExecutionState.LOST, None
+    return (ExecutionState.FAILED if code else ExecutionState.SUCCESS), code
 
 
 async def test_an_execution_continues_without_an_agent(agent: Agent):
@@ -142,7 +142,7 @@ async def test_an_execution_that_ends_without_a_runner_is_lost_but_has_its_outpu
     await agent.connect()
     ended = agent.status(key).ended
     assert ended is not None
-    assert (ended.state, ended.exit_code) == (State.LOST, None)
+    assert (ended.state, ended.exit_code) == (ExecutionState.LOST, None)
     assert "runner died" in ended.error
     assert ended.tail == f"before\ndkron: {ended.error}\n".encode()
 
@@ -181,7 +181,7 @@ async def test_an_order_for_an_execution_that_has_ended_gets_its_result_again(ag
     await agent.kill_runner()
     await agent.connect()
     recalled = await answer()
-    assert (recalled.state, recalled.error) == (State.FAILED, RECALLED_ERROR)
+    assert (recalled.state, recalled.error) == (ExecutionState.FAILED, RECALLED_ERROR)
 
 
 async def test_an_unrecorded_process_is_found_by_its_mark(agent: Agent):
@@ -213,7 +213,7 @@ async def test_an_execution_that_may_have_started_is_lost(agent: Agent):
     await agent.connect()
     ended = agent.status(spec.key).ended
     assert ended is not None
-    assert (ended.state, ended.started) == (State.LOST, None)
+    assert (ended.state, ended.started) == (ExecutionState.LOST, None)
     assert spec.key in await agent.runner.start([spec])
 
 
@@ -228,7 +228,7 @@ async def test_timeout_and_grace_outlive_the_runner(agent: Agent):
     await agent.kill_runner()
     await agent.connect()
     ended = await agent.end(key)
-    assert ended.state is State.TIMED_OUT
+    assert ended.state is ExecutionState.TIMED_OUT
     assert ended.exit_code == (137 if KERNEL_TELLS else None)
     assert 4.9 <= (ended.finished - (ended.started or 0)) / 1e9 < 20
 
@@ -241,7 +241,7 @@ async def test_an_adopted_execution_can_be_killed(agent: Agent):
     await agent.connect()
     assert await agent.runner.kill(key)
     ended = await agent.end(key)
-    assert (ended.state, ended.error) == (State.KILLED, "killed on request")
+    assert (ended.state, ended.error) == (ExecutionState.KILLED, "killed on request")
     await eventually(lambda: not alive(child))
 
 
@@ -428,7 +428,7 @@ async def test_without_file_descriptors_executions_fail_and_the_runner_continues
     for free in (0, 1, 2):
         runner.rlimit(psutil.RLIMIT_NOFILE, (runner.num_fds() + free, limit[1]))
         ended = await agent.run("echo hello")
-        assert ended.state is State.FAILED
+        assert ended.state is ExecutionState.FAILED
         assert "Too many open files" in ended.error
     runner.rlimit(psutil.RLIMIT_NOFILE, limit)
     assert (await agent.run("ulimit -n")).tail.strip().decode() in {str(os.sysconf("SC_OPEN_MAX")), "unlimited"}
@@ -464,7 +464,7 @@ async def test_on_a_full_disk_orders_are_rejected_and_the_runner_continues(small
         filler.unlink()
         assert await agent.runner.start(many) == {}
         for spec in many:
-            assert (await agent.end(spec.key)).state is State.SUCCESS
+            assert (await agent.end(spec.key)).state is ExecutionState.SUCCESS
     finally:
         await agent.clean_up()
 
@@ -475,7 +475,7 @@ async def test_an_output_file_never_costs_the_newest_output(small_disk: Path):
     try:
         script = "head -c 9000000 /dev/zero; echo end"
         ended = await agent.run(script, run_dir="true", output_file="true")
-        assert (ended.state, ended.error, ended.size) == (State.SUCCESS, "", 9_000_004)
+        assert (ended.state, ended.error, ended.size) == (ExecutionState.SUCCESS, "", 9_000_004)
         _, last = agent.runner.read(ended.key, 9_000_000, 100)
         assert last == b"end\n"
         file = small_disk / "runs/job" / "-".join(map(str, ended.key[1:])) / "output.txt"
@@ -524,4 +524,4 @@ async def test_a_compacted_journal_still_has_all_executions(agent: Agent, monkey
     await agent.connect()
     assert {run.key for run in agent.runner.initial_executions} == {going, waiting}
     assert len(await agent.runner.start([done[0], done[-1]])) == 2
-    assert (await agent.end(going)).state in {State.FAILED, State.LOST}
+    assert (await agent.end(going)).state in {ExecutionState.FAILED, ExecutionState.LOST}

@@ -8,7 +8,7 @@ import signal
 from pathlib import Path
 
 from dkronpy.core.model.nodes.messages import ExecutionStarted, OutputGrew
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.runner.conftest import Agent, alive, fifo, release
 from tests.support.waiting import eventually
 
@@ -36,9 +36,9 @@ async def test_left_behind_processes_do_not_keep_an_execution_open(agent: Agent)
     await agent.runner.start(specs)
     try:
         ended = await agent.end(specs[0].key)
-        assert (ended.state, ended.tail) == (State.SUCCESS, b"done\n")
+        assert (ended.state, ended.tail) == (ExecutionState.SUCCESS, b"done\n")
         ended = await agent.end(specs[1].key)
-        assert ended.state is State.SUCCESS
+        assert ended.state is ExecutionState.SUCCESS
         assert ended.tail.startswith(b"done\nmore\nmore\n")
         assert ended.tail.splitlines()[-1].startswith(b"dkron: output cut here")
         assert (ended.finished - (ended.started or 0)) / 1e9 < 9
@@ -71,7 +71,7 @@ async def test_the_next_runner_knows_the_exit_code_and_reads_on(agent: Agent):
     await agent.connect()
     release(agent)
     ended = await agent.end(key)
-    assert (ended.state, ended.exit_code, ended.tail) == (State.FAILED, 3, b"early\nlate\n")
+    assert (ended.state, ended.exit_code, ended.tail) == (ExecutionState.FAILED, 3, b"early\nlate\n")
 
 
 async def test_a_run_can_be_killed_while_its_output_is_awaited(agent: Agent):
@@ -80,5 +80,5 @@ async def test_a_run_can_be_killed_while_its_output_is_awaited(agent: Agent):
     left = int(agent.output(key).split()[0])
     async with asyncio.timeout(30):
         assert await agent.runner.kill(key)
-        assert (await agent.end(key)).state is State.KILLED
+        assert (await agent.end(key)).state is ExecutionState.KILLED
     await eventually(lambda: not alive(left))

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from dkronpy.core.model.nodes.messages import OutputGrew
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support.waiting import eventually
 
@@ -40,7 +40,7 @@ async def test_the_children_of_a_shell_that_was_ended_count(agent: Agent, signal
     """The shell dies before it can wait for its child."""
     trap = "trap '' TERM; " if signals == "KILL" else ""
     ended = await agent.run(f"{trap}sh -c '{BUSY}'; true", timeout="1500ms", kill_grace="100ms")
-    assert ended.state is State.TIMED_OUT
+    assert ended.state is ExecutionState.TIMED_OUT
     assert ended.usage is not None
     assert ended.usage.cpu > 0.2 * 10**9
 
@@ -62,6 +62,6 @@ async def test_a_run_ends_although_another_run_has_ended_its_process(agent: Agen
     second = await agent.start(f"exec env DKRON_RUN={mark.read_text().strip()} sh -c 'echo ready; {BUSY}'")
     await agent.until(lambda: agent.heard(OutputGrew, second))
     assert await agent.runner.kill(first)
-    assert (await agent.end(first)).state is State.KILLED
+    assert (await agent.end(first)).state is ExecutionState.KILLED
     ended = await agent.end(second)
-    assert (ended.state, ended.error) == (State.FAILED, "ended by signal 15 (SIGTERM)")
+    assert (ended.state, ended.error) == (ExecutionState.FAILED, "ended by signal 15 (SIGTERM)")

@@ -14,7 +14,7 @@ from aiohttp import web
 from dkronpy.api.auth.oidc import provider
 from dkronpy.api.auth.origin import HttpsFiles
 from dkronpy.cluster.discovery.rest import fetch
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import parse_http
 from dkronpy.executors import Context
 from dkronpy.executors.docker.engine import EngineClient
@@ -97,7 +97,7 @@ async def test_http_jobs(url, folder, named):
     client = HttpJobClient()
     outcome = await client.run(parse_http(config), lambda _: None)
     await client.close()
-    assert (outcome.state, outcome.error) == (State.SUCCESS, "")
+    assert (outcome.state, outcome.error) == (ExecutionState.SUCCESS, "")
 
 
 async def test_web_hooks(url):

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from dkronpy.api.auth.oidc import provider
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.features.alerts.messages.http import DeliveryError, send_request
 from dkronpy.features.alerts.watchdog.heartbeat import send_heartbeats
 from tests.integration.runner.test_http_failures import failure, get, redirect
@@ -48,7 +48,7 @@ async def proxy(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[RawServer]:
 
 
 async def job(url: str) -> None:
-    assert (await get(url)).state is State.SUCCESS
+    assert (await get(url)).state is ExecutionState.SUCCESS
 
 
 async def notification(url: str) -> None:
@@ -95,7 +95,7 @@ async def test_loopback_and_no_proxy_are_reached_directly(proxy: RawServer, monk
 
 async def test_a_job_can_do_without_the_proxy(proxy: RawServer):
     async with raw_server() as server:
-        assert (await get(f"http://shop.test:{server.port}/", noProxy="true")).state is State.SUCCESS
+        assert (await get(f"http://shop.test:{server.port}/", noProxy="true")).state is ExecutionState.SUCCESS
     assert (len(server.heard), proxy.heard) == (1, [])
 
 

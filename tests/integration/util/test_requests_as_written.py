@@ -5,7 +5,7 @@ from __future__ import annotations
 import aiohttp
 import pytest
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.features.alerts.messages.http import send_request
 from dkronpy.features.alerts.watchdog.heartbeat import _call
 from tests.integration.runner.test_http_failures import get, redirect
@@ -21,7 +21,7 @@ TARGETS = pytest.mark.parametrize(
 @TARGETS
 async def test_the_url_of_a_job(written: str, sent: str) -> None:
     async with raw_server() as server:
-        assert (await get(f"http://user:p%40ss@{server.address}{written}")).state is State.SUCCESS
+        assert (await get(f"http://user:p%40ss@{server.address}{written}")).state is ExecutionState.SUCCESS
     assert server.heard[0].startswith(f"GET {sent} HTTP/1.1\r\nHost: {server.address}\r\n")
     assert f"Authorization: {aiohttp.encode_basic_auth('user', 'p@ss')}\r\n" in server.heard[0]
 
@@ -29,7 +29,7 @@ async def test_the_url_of_a_job(written: str, sent: str) -> None:
 @TARGETS
 async def test_the_url_of_a_redirect(written: str, sent: str) -> None:
     async with raw_server() as server, raw_server(redirect(f"http://{server.address}{written}")) as first:
-        assert (await get(f"http://{first.address}")).state is State.SUCCESS
+        assert (await get(f"http://{first.address}")).state is ExecutionState.SUCCESS
     assert server.heard[0].startswith(f"GET {sent} HTTP/1.1\r\n")
 
 

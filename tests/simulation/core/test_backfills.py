@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.core.model.job import Concurrency, Job, ScheduleEntry
 from dkronpy.core.model.records import Backfill, BackfillPolicy
-from dkronpy.core.model.runs.execution import Execution, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_dependents import OneFault
@@ -150,7 +150,7 @@ def test_a_backfill_ends_nothing_and_queues_nothing() -> None:
     world.advance(SECOND)
     assert not done(world, "a")
     world.advance(20 * SECOND)
-    assert [e.state for e in world.history.values()] == [State.SUCCESS] * 3
+    assert [e.state for e in world.history.values()] == [ExecutionState.SUCCESS] * 3
 
 
 def test_a_backfill_waits_for_a_pause_and_a_node() -> None:
@@ -165,7 +165,7 @@ def test_a_backfill_waits_for_a_pause_and_a_node() -> None:
     assert not world.store.runs
     world.drained.clear()
     world.advance(5 * SECOND)
-    assert [e.state for e in done(world, "a")] == [State.SUCCESS]
+    assert [e.state for e in done(world, "a")] == [ExecutionState.SUCCESS]
 
 
 def test_a_disabled_job_and_the_environment_of_its_schedules() -> None:

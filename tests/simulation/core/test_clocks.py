@@ -8,7 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.timing.exclusions import pack_fires, unpack_fires
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -59,7 +59,7 @@ def check(world: Clocked, names: list[str]) -> None:
     its job allows it."""
     ran = Counter((key[0], key[1]) for node in world.nodes.values() for key in node.starts if key[2] == 1)
     assert not [key for key, count in ran.items() if count > 1]
-    records: dict[tuple[str, int], list[State]] = {}
+    records: dict[tuple[str, int], list[ExecutionState]] = {}
     for e in world.history.values():
         if e.trigger is Trigger.SCHEDULE and e.attempt <= 1:
             records.setdefault((e.job, e.fire), []).append(e.state)
@@ -174,7 +174,7 @@ def test_an_order_that_never_arrived_is_skipped_if_its_job_was_deleted() -> None
     world.delete("job")
     world.take_lead()
     world.advance(120 * SECOND)
-    assert [(e.state, e.reason) for e in purged] == [(State.SKIPPED, Reason.DELETED)]
+    assert [(e.state, e.reason) for e in purged] == [(ExecutionState.SKIPPED, Reason.DELETED)]
     assert not world.nodes["n1"].starts
 
 

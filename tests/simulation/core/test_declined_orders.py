@@ -11,7 +11,7 @@ import pytest
 from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import Declined, Execution, State
+from dkronpy.core.model.runs.execution import Declined, Execution, ExecutionState
 from dkronpy.core.planner.placement.start_failures import (
     DEPRIORITIZATION_NS,
     FAILED_STARTS_THRESHOLD,
@@ -77,7 +77,7 @@ class Declining(Absences):
         self.declined.append(key)
         error = FORBIDDEN if refused else FULL_DISK
         self.scheduler.inbox.ended.append(
-            ExecutionEnded(key, State.FAILED, None, self.now, error=error, refused=refused, unable=not refused)
+            ExecutionEnded(key, ExecutionState.FAILED, None, self.now, error=error, refused=refused, unable=not refused)
         )
         return False
 
@@ -100,7 +100,9 @@ def test_a_declined_order_runs_elsewhere_as_the_same_attempt() -> None:
     world = with_job()
     world.full = {"n1"}
     runs = [triggered(world) for _ in range(12)]
-    assert {tuple((one.node, one.attempt, one.state) for one in each) for each in runs} == {(("n2", 1, State.SUCCESS),)}
+    assert {tuple((one.node, one.attempt, one.state) for one in each) for each in runs} == {
+        (("n2", 1, ExecutionState.SUCCESS),)
+    }
     assert Counter(each[0].declined for each in runs) == {
         (Declined("n1", FULL_DISK),): FAILED_STARTS_THRESHOLD,
         (): 12 - FAILED_STARTS_THRESHOLD,
@@ -114,7 +116,7 @@ def test_the_last_node_that_fits_gives_its_reason() -> None:
     world = with_job(nodes=3)
     world.full = set(world.nodes)
     (execution,) = triggered(world)
-    assert (execution.state, execution.error) == (State.FAILED, FULL_DISK)
+    assert (execution.state, execution.error) == (ExecutionState.FAILED, FULL_DISK)
     assert sorted([execution.node, *(each.node for each in execution.declined)]) == ["n1", "n2", "n3"]
     assert world.store.states["job"].error_count == 1
 
@@ -124,14 +126,20 @@ def test_no_node_gets_a_run_twice(tags: dict[str, str]) -> None:
     world = with_job(tags=tags)
     world.full = {"n1"}
     for _ in range(2 * FAILED_STARTS_THRESHOLD):
-        assert [(one.node, one.state) for one in triggered(world)] == [("n1", State.FAILED), ("n2", State.SUCCESS)]
+        assert [(one.node, one.state) for one in triggered(world)] == [
+            ("n1", ExecutionState.FAILED),
+            ("n2", ExecutionState.SUCCESS),
+        ]
 
 
 def test_a_run_on_two_nodes_gets_the_two_that_work() -> None:
     world = with_job(nodes=4, tags={"dc": "eu:2"})
     world.full = {"n1", "n3"}
     for _ in range(10):
-        assert [(one.node, one.state) for one in triggered(world)] == [("n2", State.SUCCESS), ("n4", State.SUCCESS)]
+        assert [(one.node, one.state) for one in triggered(world)] == [
+            ("n2", ExecutionState.SUCCESS),
+            ("n4", ExecutionState.SUCCESS),
+        ]
 
 
 @pytest.mark.parametrize("on", list(RetryTarget))
@@ -171,7 +179,7 @@ def test_a_node_that_is_passed_over_gets_the_runs_that_no_other_can_take() -> No
         triggered(world)
     world.full = set()
     world.drained.add("n2")
-    assert [(one.node, one.state) for one in triggered(world)] == [("n1", State.SUCCESS)]
+    assert [(one.node, one.state) for one in triggered(world)] == [("n1", ExecutionState.SUCCESS)]
 
 
 def test_a_node_without_further_orders_stops_counting_as_failing() -> None:
@@ -207,7 +215,7 @@ def test_orders_leave_a_node_without_a_runner_or_wait_for_it() -> None:
     assert {job for job, _ in world.store.runs} == {"only-there"}
     world.set_runner("n1", works=True)
     quiet(world)
-    assert {execution.state for execution in world.history.values()} == {State.SUCCESS}
+    assert {execution.state for execution in world.history.values()} == {ExecutionState.SUCCESS}
     for name in world.store.jobs:
         check(world, name, world.store.edits[name])
 

@@ -6,7 +6,7 @@ import pytest
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason, Trigger
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_scheduling import quiet, run
@@ -25,7 +25,7 @@ def child(name: str, dependency: Dependency) -> Job:
     return Job(name, 0, depends_on=dependency, tags={"node": "n1"})
 
 
-def groups(world: World, name: str, *states: State) -> dict[int, Execution]:
+def groups(world: World, name: str, *states: ExecutionState) -> dict[int, Execution]:
     """Return the job's executions by group, one for each run, optionally only those in these states."""
     return {e.group: e for e in world.history.values() if e.job == name and (not states or e.state in states)}
 
@@ -78,15 +78,19 @@ def test_every_run_of_a_parent_counts_once_whatever_happens(seed: int) -> None:
     run(world, 12)
     quiet(world)
     quiet(world)
-    a, b, c = groups(world, "a", State.SUCCESS), groups(world, "b", State.SUCCESS), groups(world, "c", *State)
+    a, b, c = (
+        groups(world, "a", ExecutionState.SUCCESS),
+        groups(world, "b", ExecutionState.SUCCESS),
+        groups(world, "c", *ExecutionState),
+    )
     c = {group: execution for group, execution in c.items() if execution.state.may_have_run}
     assert len(groups(world, "all")) == min(len(a), len(b), len(c))
     check_used_once(world, "all", EVER, 3)
     check_used_once(world, "near", NARROW, 2)
     assert 0 < len(groups(world, "near")) <= min(len(a), len(b))
-    assert len(groups(world, "any")) == len(groups(world, "a", State.FAILED)) + len(c)
+    assert len(groups(world, "any")) == len(groups(world, "a", ExecutionState.FAILED)) + len(c)
     assert {parents_of(e)[0].group for e in groups(world, "below").values()} == set(groups(world, "all"))
-    succeeded = {group for group, execution in c.items() if execution.state is State.SUCCESS}
+    succeeded = {group for group, execution in c.items() if execution.state is ExecutionState.SUCCESS}
     for job in wide:
         assert sorted(parents_of(e)[0].group for e in groups(world, job.name).values()) == sorted(succeeded)
     assert not world.store.runs
@@ -136,10 +140,10 @@ def test_a_fault_at_every_step_changes_nothing(part: int) -> None:
     assert total > 50
     for at in range(1 + part, total + 1, 4):
         world = play(at)
-        both = groups(world, "both", State.SUCCESS)
+        both = groups(world, "both", ExecutionState.SUCCESS)
         assert len(both) == 2, f"fault {at}"
         check_used_once(world, "both", EVER, 2)
-        assert {parents_of(e)[0].group for e in groups(world, "last", State.SUCCESS).values()} == set(both)
+        assert {parents_of(e)[0].group for e in groups(world, "last", ExecutionState.SUCCESS).values()} == set(both)
         assert [found.job for found in world.store.states["both"].met] == ["a"]
         assert not world.store.runs
 
@@ -210,7 +214,7 @@ def test_a_disabled_dependent_is_recorded_as_skipped() -> None:
     world.advance(SECOND)
     ask(world, "a", "b")
     (execution,) = groups(world, "both").values()
-    assert (execution.state, execution.reason) == (State.SKIPPED, Reason.DISABLED)
+    assert (execution.state, execution.reason) == (ExecutionState.SKIPPED, Reason.DISABLED)
     assert parents_of(execution) == tuple(
         ParentRun(name, *groups(world, name), at=e.finished or 0) for name in "ab" for e in groups(world, name).values()
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dkronpy.core.model.job import Concurrency, Job
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
@@ -31,8 +31,8 @@ def test_a_running_and_a_queued_run() -> None:
     world.advance(SECOND)
     for key in (("job", running, 1, "n1"), ("job", queued, 0, "")):
         world.kill(key, by="anna")
-    assert (_ended(world, running).state, _ended(world, running).ended_by) == (State.KILLED, "anna")
-    assert (_ended(world, queued).state, _ended(world, queued).ended_by) == (State.SKIPPED, "anna")
+    assert (_ended(world, running).state, _ended(world, running).ended_by) == (ExecutionState.KILLED, "anna")
+    assert (_ended(world, queued).state, _ended(world, queued).ended_by) == (ExecutionState.SKIPPED, "anna")
 
 
 def test_a_trigger_for_later() -> None:
@@ -59,4 +59,4 @@ def test_a_newer_run_replaces_it() -> None:
     world.advance(SECOND)
     world.trigger("job")
     found = _ended(world, group)
-    assert (found.state, found.ended_by, found.error) == (State.KILLED, "", "a newer run replaced it")
+    assert (found.state, found.ended_by, found.error) == (ExecutionState.KILLED, "", "a newer run replaced it")

@@ -12,7 +12,7 @@ import pytest
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -72,7 +72,7 @@ def world_with_job(**fields: object) -> Elsewhere:
     return world
 
 
-def shown(world: World) -> list[tuple[State, str, str]]:
+def shown(world: World) -> list[tuple[ExecutionState, str, str]]:
     return [(e.state, e.reason, e.node) for e in sorted(world.history.values(), key=lambda e: e.fire)]
 
 
@@ -82,7 +82,11 @@ def test_a_fire_without_a_report_is_missed_after_its_grace() -> None:
     assert not world.history
     world.advance(3 * SECOND)
     (missed,) = world.history.values()
-    assert (missed.state, missed.reason, missed.error) == (State.MISSED, "no_report", "no report came within 20s")
+    assert (missed.state, missed.reason, missed.error) == (
+        ExecutionState.MISSED,
+        "no_report",
+        "no report came within 20s",
+    )
     state = world.store.states["job"]
     assert (state.missed_count, state.status) == (1, JobStatus.FAILED)
 
@@ -98,7 +102,7 @@ def test_a_report_belongs_to_its_fire(late: int) -> None:
     world.runs("a")
     world.advance(24 * SECOND - min(late, 0) * SECOND)
     (found,) = (e for e in world.history.values() if e.fire == fire)
-    assert (found.state, found.node, found.trigger) == (State.SUCCESS, "db1", Trigger.SCHEDULE)
+    assert (found.state, found.node, found.trigger) == (ExecutionState.SUCCESS, "db1", Trigger.SCHEDULE)
     assert found.finished is not None
     assert found.started is not None
     assert found.finished - found.started == 2 * SECOND
@@ -106,7 +110,7 @@ def test_a_report_belongs_to_its_fire(late: int) -> None:
     assert world.store.states["job"].status is JobStatus.SUCCESS
     world.advance(5 * MINUTE)
     assert not world.store.reports
-    assert Counter(e.state for e in world.history.values())[State.SUCCESS] == 1
+    assert Counter(e.state for e in world.history.values())[ExecutionState.SUCCESS] == 1
 
 
 def test_reports_of_frequent_runs_belong_to_their_fires() -> None:
@@ -126,7 +130,7 @@ def test_a_run_that_only_reports_its_end_does_not_count_for_the_next_fire() -> N
     world.report("job", "a", finished=world.now, exit_code=0)
     world.advance(15 * SECOND)
     (found,) = world.history.values()
-    assert (found.fire, found.state) == (missed.fire, State.SUCCESS)
+    assert (found.fire, found.state) == (missed.fire, ExecutionState.SUCCESS)
     assert [record.executions[0].is_waiting for record in world.store.runs.values()] == [False, True]
 
 
@@ -162,7 +166,7 @@ def test_a_fire_that_waits_after_a_standstill_is_not_late() -> None:
     assert world.store.states["job"].outage is None
     world.runs("a", took=600 * SECOND)
     world.advance(10 * SECOND)
-    assert [e.state for e in world.history.values()] == [State.SUCCESS]
+    assert [e.state for e in world.history.values()] == [ExecutionState.SUCCESS]
 
 
 def test_a_late_report_replaces_the_missed_record_also_in_the_history() -> None:
@@ -174,7 +178,7 @@ def test_a_late_report_replaces_the_missed_record_also_in_the_history() -> None:
     world.runs("b")
     world.advance(SECOND)
     late, extra = sorted(world.history.values(), key=lambda e: e.fire)
-    assert (late.fire, late.state, late.trigger) == (missed.fire, State.SUCCESS, Trigger.SCHEDULE)
+    assert (late.fire, late.state, late.trigger) == (missed.fire, ExecutionState.SUCCESS, Trigger.SCHEDULE)
     assert (extra.trigger, extra.trigger_type) == (Trigger.MANUAL, "report")
 
 
@@ -185,7 +189,7 @@ def test_the_fire_of_a_run_follows_the_clock_of_its_host() -> None:
     fire = world.now + 301 * SECOND
     world.report("job", "a", started=world.now, local=fire + SECOND, finished=world.now, exit_code=0)
     world.advance(600 * SECOND)
-    assert [(e.fire, e.state) for e in world.history.values()] == [(fire, State.SUCCESS)]
+    assert [(e.fire, e.state) for e in world.history.values()] == [(fire, ExecutionState.SUCCESS)]
 
 
 def test_runs_without_a_schedule_are_recorded() -> None:
@@ -194,8 +198,8 @@ def test_runs_without_a_schedule_are_recorded() -> None:
     world.runs("b", code=3)
     world.advance(SECOND)
     assert [(e.state, e.exit_code, e.trigger_type) for e in world.records()] == [
-        (State.SUCCESS, 0, "report"),
-        (State.FAILED, 3, "report"),
+        (ExecutionState.SUCCESS, 0, "report"),
+        (ExecutionState.FAILED, 3, "report"),
     ]
     world.advance(5 * MINUTE)
     assert not [*world.store.runs, *world.store.reports]
@@ -210,11 +214,11 @@ def test_a_run_that_never_ends_is_lost_after_a_day_and_may_still_report() -> Non
     while not world.history:
         world.advance(MINUTE, tick=MINUTE)
     assert world.now - started < 86_600 * SECOND
-    assert [e.state for e in world.records()] == [State.LOST]
+    assert [e.state for e in world.records()] == [ExecutionState.LOST]
     world.report("job", "a", started=started, finished=world.now, exit_code=0)
     world.advance(SECOND)
     (found,) = world.records()
-    assert (found.state, len(found.replaced)) == (State.SUCCESS, 1)
+    assert (found.state, len(found.replaced)) == (ExecutionState.SUCCESS, 1)
 
 
 def test_the_pause_ends_the_wait_for_reports_but_not_the_reports() -> None:
@@ -225,9 +229,9 @@ def test_the_pause_ends_the_wait_for_reports_but_not_the_reports() -> None:
     world.advance(MINUTE)
     world.pause(False)
     assert [(e.state, e.reason) for e in world.records() if e.trigger is Trigger.SCHEDULE] == [
-        (State.SKIPPED, "paused")
+        (ExecutionState.SKIPPED, "paused")
     ] * 2
-    assert [e.state for e in world.records() if e.reported] == [State.SUCCESS]
+    assert [e.state for e in world.records() if e.reported] == [ExecutionState.SUCCESS]
 
 
 def test_changing_the_executor_drops_what_waits() -> None:
@@ -236,7 +240,7 @@ def test_changing_the_executor_drops_what_waits() -> None:
     assert len(world.store.runs) == 1
     world.put(Job("job", 0, schedule="@manually", executor="shell"))
     world.advance(SECOND)
-    assert shown(world) == [(State.SKIPPED, "cancelled", "")]
+    assert shown(world) == [(ExecutionState.SKIPPED, "cancelled", "")]
 
 
 def test_a_deleted_job_leaves_nothing_behind() -> None:

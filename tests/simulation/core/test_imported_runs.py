@@ -7,7 +7,7 @@ import pytest
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import ImportedRuns
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.counters import reset_counters
 from dkronpy.core.planner.placement.targeting import build_automatic_env
 from dkronpy.core.planner.triggers import MAX_RUNS_PER_IMPORT, split_import_requests
@@ -24,7 +24,7 @@ def ended(number: int, *, start: int, code: int = 0) -> Execution:
         fire,
         attempt=1,
         node="dsari",
-        state=State.FAILED if code else State.SUCCESS,
+        state=ExecutionState.FAILED if code else ExecutionState.SUCCESS,
         fire=fire,
         started=fire + 2 * SECOND,
         finished=fire + 3 * SECOND,

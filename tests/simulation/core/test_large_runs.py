@@ -8,7 +8,7 @@ import pytest
 from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.parameter import Parameter
-from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN
 from dkronpy.core.values.units import SECOND
@@ -54,7 +54,7 @@ def test_the_history_has_every_result_even_if_the_leader_fails(nodes: int, retri
     assert world.store.runs == {}
     assert len(world.history) == nodes * (retries + 1)
     assert {(run.state, run.error, run.output_sha256) for run in world.history.values()} == {
-        (State.FAILED, ERROR, "a" * 64)
+        (ExecutionState.FAILED, ERROR, "a" * 64)
     }
 
 
@@ -142,7 +142,9 @@ def test_a_due_fire_does_not_wait_for_the_results_of_a_large_run() -> None:
     world.settle()
     scheduler = world.scheduler
     assert scheduler is not None
-    results = [ExecutionEnded(key, State.FAILED, 1, 2, 1) for node in world.nodes.values() for key in node.running]
+    results = [
+        ExecutionEnded(key, ExecutionState.FAILED, 1, 2, 1) for node in world.nodes.values() for key in node.running
+    ]
     assert len(results) == 300
     world.now += 2 * SECOND
     started: list[str] = []

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
-from dkronpy.core.model.runs.execution import State, Trigger
+from dkronpy.core.model.runs.execution import ExecutionState, Trigger
 from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
@@ -35,7 +35,7 @@ def after_days_without_leader(job: Job, *, edited: Job | None = None) -> World:
 
 def test_an_edit_during_the_outage_does_not_keep_fires_from_sharing_records() -> None:
     world = after_days_without_leader(every_second(), edited=every_second(displayname="Often"))
-    missed = [run for run in world.history.values() if run.state is State.MISSED]
+    missed = [run for run in world.history.values() if run.state is ExecutionState.MISSED]
     assert len(missed) < 2100
     assert 2 * 86400 - 61 <= sum(run.count for run in missed) <= 2 * 86400
 
@@ -43,7 +43,7 @@ def test_an_edit_during_the_outage_does_not_keep_fires_from_sharing_records() ->
 @pytest.mark.parametrize("policy", [CatchupPolicy.LATEST, CatchupPolicy.NONE])
 def test_unwanted_fires_share_records(policy: CatchupPolicy) -> None:
     world = after_days_without_leader(every_second(catchup=Catchup(window=7 * DAY, policy=policy)))
-    missed = [run for run in world.history.values() if run.state is State.MISSED]
+    missed = [run for run in world.history.values() if run.state is ExecutionState.MISSED]
     assert len(missed) < 1100
     assert sum(run.count for run in missed) > 2 * 86400 - 10
     assert sum(run.trigger is Trigger.SCHEDULE and run.state.may_have_run for run in world.history.values()) < 10

@@ -10,7 +10,7 @@ import pytest
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -127,7 +127,7 @@ def test_all_fires_run_in_order_when_the_node_is_back(away: int, restart: bool) 
     world.come("n1")
     world.advance(5 * SECOND)
     found = outcomes(world, gone, back)
-    assert [e.state for e in found] == [State.SUCCESS] * away
+    assert [e.state for e in found] == [ExecutionState.SUCCESS] * away
     starts = list(world.nodes["n1"].starts)
     assert starts == sorted(starts, key=lambda key: key[1])
 
@@ -142,7 +142,9 @@ def test_a_node_unknown_to_restarted_servers_runs_what_was_decided_for_it() -> N
     back = world.now
     world.come("n1")
     world.advance(3 * SECOND)
-    assert [(e.state, e.node) for e in outcomes(world, gone, back) if e.node == "n1"] == [(State.SUCCESS, "n1")] * 2
+    assert [(e.state, e.node) for e in outcomes(world, gone, back) if e.node == "n1"] == [
+        (ExecutionState.SUCCESS, "n1")
+    ] * 2
 
 
 def test_new_fires_wait_while_the_node_catches_up() -> None:
@@ -157,7 +159,7 @@ def test_new_fires_wait_while_the_node_catches_up() -> None:
         world.step()
     world.advance(5 * SECOND)
     found = outcomes(world, gone, world.now - SECOND)
-    assert [e.state for e in found] == [State.SUCCESS] * len(found)
+    assert [e.state for e in found] == [ExecutionState.SUCCESS] * len(found)
     assert len(found) >= 412
 
 
@@ -171,8 +173,8 @@ def test_only_the_newest_fire_runs_with_policy_latest() -> None:
     world.come("n1")
     world.advance(5 * SECOND)
     *older, newest = outcomes(world, gone, back)
-    assert {(e.state, e.reason) for e in older} == {(State.MISSED, Reason.SUPERSEDED)}
-    assert (len(older), newest.state) == (299, State.SUCCESS)
+    assert {(e.state, e.reason) for e in older} == {(ExecutionState.MISSED, Reason.SUPERSEDED)}
+    assert (len(older), newest.state) == (299, ExecutionState.SUCCESS)
 
 
 def test_no_fire_runs_late_with_policy_none() -> None:
@@ -185,7 +187,7 @@ def test_no_fire_runs_late_with_policy_none() -> None:
     back = world.now
     world.advance(5 * SECOND)
     assert {(e.state, e.reason, e.error) for e in outcomes(world, gone, back - SECOND)} == {
-        (State.MISSED, Reason.NOT_WANTED, "n1 was away")
+        (ExecutionState.MISSED, Reason.NOT_WANTED, "n1 was away")
     }
 
 
@@ -201,8 +203,8 @@ def test_a_missed_fire_names_the_node_it_waited_for() -> None:
     world.advance(5 * SECOND)
     found = outcomes(world, gone, gone + 30 * SECOND)
     assert Counter((e.state, e.reason, e.error) for e in found) == {
-        (State.MISSED, "no_target", "n1 was away"): 20,
-        (State.SUCCESS, "", ""): 10,
+        (ExecutionState.MISSED, "no_target", "n1 was away"): 20,
+        (ExecutionState.SUCCESS, "", ""): 10,
     }
     assert world.store.states["job"].status is JobStatus.SUCCESS
 
@@ -212,7 +214,7 @@ def test_a_window_of_a_day_queues_a_limited_number_of_fires() -> None:
     world.leave("n1")
     world.advance((MAX_FIRES_AWAITING_NODE + 200) * SECOND, tick=SECOND)
     assert len(waiting(world)) == MAX_FIRES_AWAITING_NODE
-    assert sum(e.state is State.MISSED for e in world.history.values()) == 200
+    assert sum(e.state is ExecutionState.MISSED for e in world.history.values()) == 200
     world.come("n1")
     world.advance(10 * SECOND)
     assert not waiting(world)
@@ -220,7 +222,7 @@ def test_a_window_of_a_day_queues_a_limited_number_of_fires() -> None:
 
 def test_fires_do_not_wait_for_a_node_that_never_existed() -> None:
     world = start(tags={"role": "missing"})
-    assert {(e.state, e.reason) for e in world.history.values()} == {(State.SKIPPED, Reason.NO_TARGET)}
+    assert {(e.state, e.reason) for e in world.history.values()} == {(ExecutionState.SKIPPED, Reason.NO_TARGET)}
     state = world.store.states["job"]
     assert (state.status, state.missed_count) == (JobStatus.FAILED, len(world.history))
 
@@ -240,7 +242,7 @@ def test_runs_go_where_their_executor_is() -> None:
     world.advance(5 * SECOND)
     found = outcomes(world, gone, world.now - SECOND)
     assert {(e.state, e.reason, e.obstacle) for e in found} == {
-        (State.SKIPPED, Reason.NO_TARGET, Obstacle(executor="docker", tagged=True))
+        (ExecutionState.SKIPPED, Reason.NO_TARGET, Obstacle(executor="docker", tagged=True))
     }
 
 
@@ -257,7 +259,9 @@ def test_fires_wait_while_a_service_restarts() -> None:
     assert waiting(world)
     world.executors = {"n1": "docker"}
     world.advance(5 * SECOND)
-    assert {(e.node, e.state) for e in outcomes(world, gone, world.now - 2 * SECOND)} == {("n1", State.SUCCESS)}
+    assert {(e.node, e.state) for e in outcomes(world, gone, world.now - 2 * SECOND)} == {
+        ("n1", ExecutionState.SUCCESS)
+    }
 
 
 def test_fires_do_not_wait_if_another_node_matches() -> None:
@@ -269,7 +273,7 @@ def test_fires_do_not_wait_if_another_node_matches() -> None:
         world.advance(10 * SECOND)
         assert not waiting(world)
         ran = outcomes(world, gone, world.now - 2 * SECOND)
-        assert {(e.node, e.state) for e in ran} == {("n2", State.SUCCESS)}
+        assert {(e.node, e.state) for e in ran} == {("n2", ExecutionState.SUCCESS)}
 
 
 def test_a_node_dies_before_it_gets_its_order() -> None:
@@ -280,10 +284,10 @@ def test_a_node_dies_before_it_gets_its_order() -> None:
     world.leave("n1")
     world.advance(20 * SECOND)
     found = outcomes(world, gone, world.now - 2 * SECOND)
-    assert [(e.state, e.error) for e in found if e.node == "n1"] == [(State.MISSED, "n1 was away")]
+    assert [(e.state, e.error) for e in found if e.node == "n1"] == [(ExecutionState.MISSED, "n1 was away")]
     ran = [e for e in found if e.node == "n2"]
     assert len(ran) >= 11, "the other fires should run once n1 is known to be away"
-    assert {e.state for e in ran} == {State.SUCCESS}
+    assert {e.state for e in ran} == {ExecutionState.SUCCESS}
     assert world.store.states["job"].status is JobStatus.SUCCESS
 
 
@@ -295,7 +299,7 @@ def test_triggers_wait_for_a_node_too() -> None:
         world.advance(SECOND)
     world.come("n1")
     world.advance(5 * SECOND)
-    assert [e.state for e in world.history.values()] == [State.SUCCESS] * 3
+    assert [e.state for e in world.history.values()] == [ExecutionState.SUCCESS] * 3
 
 
 def test_a_fire_whose_node_is_back_keeps_its_place() -> None:
@@ -308,7 +312,7 @@ def test_a_fire_whose_node_is_back_keeps_its_place() -> None:
     back = world.now
     world.come("n1")
     world.advance(120 * SECOND)
-    assert [e.state for e in outcomes(world, gone, back)] == [State.SUCCESS] * 8
+    assert [e.state for e in outcomes(world, gone, back)] == [ExecutionState.SUCCESS] * 8
 
 
 @pytest.mark.parametrize(
@@ -328,8 +332,8 @@ def test_runs_that_wait_for_a_node_expire_while_no_server_runs(how: dict[str, ob
     world.take_lead()
     world.advance(MINUTE)
     expired = outcomes(world, gone - 1, gone + 14 * SECOND)
-    assert [(e.state, e.reason) for e in expired] == [(State.MISSED, Reason.OUTSIDE_WINDOW)] * 15
-    assert [e.state for e in outcomes(world, gone + 16 * SECOND, gone + 30 * SECOND)] == [State.SUCCESS] * 14
+    assert [(e.state, e.reason) for e in expired] == [(ExecutionState.MISSED, Reason.OUTSIDE_WINDOW)] * 15
+    assert [e.state for e in outcomes(world, gone + 16 * SECOND, gone + 30 * SECOND)] == [ExecutionState.SUCCESS] * 14
 
 
 @pytest.mark.parametrize("paused", [False, True], ids=["behind a run", "paused"])
@@ -349,7 +353,7 @@ def test_runs_that_wait_for_more_than_a_node_survive_an_outage(paused: bool) -> 
     world.advance(SECOND)
     world.pause(False)
     world.advance(11 * MINUTE, SECOND)
-    assert [e.state for e in world.history.values()] == [State.SUCCESS] * 2
+    assert [e.state for e in world.history.values()] == [ExecutionState.SUCCESS] * 2
 
 
 def die_before_sending(world: World) -> Execution:
@@ -365,8 +369,8 @@ def die_before_sending(world: World) -> Execution:
     return execution
 
 
-@pytest.mark.parametrize(("outage", "state"), [(50, State.SUCCESS), (70, State.MISSED)])
-def test_an_order_that_never_arrived_expires_with_the_window(outage: int, state: State) -> None:
+@pytest.mark.parametrize(("outage", "state"), [(50, ExecutionState.SUCCESS), (70, ExecutionState.MISSED)])
+def test_an_order_that_never_arrived_expires_with_the_window(outage: int, state: ExecutionState) -> None:
     world = start(schedule="0 5 * * * *", retries=1, retry=RetryPolicy(on=RetryTarget.ANY))
     world.now += 5 * MINUTE - world.now % (60 * MINUTE)
     ordered = die_before_sending(world)
@@ -375,7 +379,7 @@ def test_an_order_that_never_arrived_expires_with_the_window(outage: int, state:
     world.advance(10 * SECOND)
     assert {key: e.state for key, e in world.history.items()} == {ordered.key: state}
     assert not world.store.runs
-    missed, job = state is State.MISSED, world.store.states["job"]
+    missed, job = state is ExecutionState.MISSED, world.store.states["job"]
     assert bool(world.nodes["n1"].starts) is not missed
     assert (job.missed_count, job.status is JobStatus.FAILED, job.outage is not None) == (missed, missed, missed)
 
@@ -387,7 +391,7 @@ def test_the_order_of_a_run_started_by_hand_does_not_expire() -> None:
     world.advance(10 * MINUTE, MINUTE)
     world.take_lead()
     world.advance(5 * SECOND)
-    assert [e.state for e in world.history.values()] == [State.SUCCESS]
+    assert [e.state for e in world.history.values()] == [ExecutionState.SUCCESS]
 
 
 @pytest.mark.parametrize("seed", seeds(12, full=200))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dkronpy.core.model.job import Catchup, Concurrency, Job, RetryPolicy
 from dkronpy.core.model.records import Pause
-from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.values.units import SECOND
 from tests.simulation.core.test_missing_nodes import MINUTE, die_before_sending, waiting
 from tests.simulation.world import World
@@ -40,7 +40,7 @@ def restored() -> World:
 def test_nothing_of_the_backup_starts() -> None:
     world = restored()
     assert not world.nodes["n1"].starts
-    skipped = {e.job for e in world.history.values() if (e.state, e.reason) == (State.SKIPPED, Reason.PAUSED)}
+    skipped = {e.job for e in world.history.values() if (e.state, e.reason) == (ExecutionState.SKIPPED, Reason.PAUSED)}
     assert skipped == {"tick", "retry", "queue", "order", "now", "later"}
     assert [(job, len(waiting(world))) for job, _ in world.store.runs] == [("queue", 1)]
     assert not any(state.missed_count for state in world.store.states.values())

@@ -10,7 +10,7 @@ from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner.placement.node_limits import DISCOVERY_PERIOD_NS
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
@@ -40,11 +40,11 @@ class Reserved(Absences):
         self.nodes[name].limits = limits
         self._attach(self.nodes[name])
 
-    def outcomes(self, job: str, group: int | None = None) -> set[tuple[str, State]]:
+    def outcomes(self, job: str, group: int | None = None) -> set[tuple[str, ExecutionState]]:
         runs = [one for one in self.history.values() if one.job == job and group in (None, one.group)]
         return {(one.node, one.state) for one in runs}
 
-    def ran(self, job: str) -> set[tuple[str, State]]:
+    def ran(self, job: str) -> set[tuple[str, ExecutionState]]:
         group = self.trigger(job)
         self.advance(3 * SECOND)
         return self.outcomes(job, group)
@@ -73,14 +73,14 @@ def test_each_team_gets_its_own_node_whichever_server_leads(seed: int) -> None:
     quiet(world)
     for name, edits in world.store.edits.items():
         check(world, name, edits)
-        assert world.outcomes(name) == {("n1" if name[0] == "a" else "n2", State.SUCCESS)}
+        assert world.outcomes(name) == {("n1" if name[0] == "a" else "n2", ExecutionState.SUCCESS)}
     assert not any(execution.declined for execution in world.history.values())
 
 
 def test_a_job_that_no_node_allows_is_missed_with_the_reason() -> None:
     world = started(A, B, NodeLimits(executors=()))
     world.job("job", "c")
-    assert world.ran("job") == {("", State.SKIPPED)}
+    assert world.ran("job") == {("", ExecutionState.SKIPPED)}
     (record,) = world.history.values()
     assert record.reason == Reason.NO_TARGET
     assert str(record.error) == Mentions("n1 and n2 … allow-su … as c … n3 … allow-executors … shell")
@@ -99,20 +99,20 @@ def test_a_run_waits_for_its_own_node_and_not_for_that_of_others() -> None:
     assert world.ran("job") == set()
     world.come("n1")
     world.advance(3 * SECOND)
-    assert world.outcomes("job") == {("n1", State.SUCCESS)}
+    assert world.outcomes("job") == {("n1", ExecutionState.SUCCESS)}
 
 
 def test_new_limits_count_at_once_and_start_a_run_that_waits() -> None:
     world = started(A, NO_LIMITS)
     world.job("job", "b", wait_for_target=60 * SECOND)
-    assert world.ran("job") == {("n2", State.SUCCESS)}
+    assert world.ran("job") == {("n2", ExecutionState.SUCCESS)}
     world.reload("n2", A)
     waiting = world.trigger("job")
     world.advance(3 * SECOND)
     assert world.store.node_limits == {"n1": A, "n2": A}
     world.reload("n1", NO_LIMITS)
     world.advance(3 * SECOND)
-    assert world.outcomes("job", waiting) == {("n1", State.SUCCESS)}
+    assert world.outcomes("job", waiting) == {("n1", ExecutionState.SUCCESS)}
     assert world.store.node_limits == {"n2": A}
 
 
@@ -136,7 +136,7 @@ def test_a_run_leaves_out_a_new_node_that_tells_its_limits_too_late(after: int) 
     assert [len(record.unpack()) for record in world.store.runs.values()] == [2]
     world.come("n2")
     world.advance(3 * SECOND)
-    assert world.outcomes("job") == {("n1", State.SUCCESS)}
+    assert world.outcomes("job") == {("n1", ExecutionState.SUCCESS)}
     assert (world.store.states["job"].status, world.store.runs) == (JobStatus.SUCCESS, {})
 
 
@@ -151,7 +151,7 @@ def test_a_run_is_missed_if_all_its_nodes_turn_out_to_refuse_it() -> None:
     world.reload("n1", B)
     world.advance(3 * SECOND)
     (record,) = world.history.values()
-    assert (record.state, record.reason) == (State.SKIPPED, Reason.NO_TARGET)
+    assert (record.state, record.reason) == (ExecutionState.SKIPPED, Reason.NO_TARGET)
     assert str(record.error) == Mentions("n1 … allow-su … as a")
     state = world.store.states["job"]
     assert (state.status, state.missed_count, world.store.runs) == (JobStatus.FAILED, 1, {})

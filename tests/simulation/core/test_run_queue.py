@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.job import Concurrency, Job
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.queued import NEWEST_ONLY_POLICIES
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -96,7 +96,7 @@ def test_limits_hold_and_every_fire_has_one_outcome(seed: int) -> None:
         check(world, job.name, world.store.edits[job.name])
     groups = {e.group for e in world.history.values() if e.job == "asked" and e.trigger is Trigger.MANUAL}
     assert groups == set(asked), "a trigger was lost, or ran as another"
-    parents = {e.group for e in world.history.values() if e.job == "two-1" and e.state is State.SUCCESS}
+    parents = {e.group for e in world.history.values() if e.job == "two-1" and e.state is ExecutionState.SUCCESS}
     children = {e.group for e in world.history.values() if e.job == "child"}
     assert len(children) == len(parents)
 
@@ -169,7 +169,7 @@ def test_triggers_stay_ahead_of_fires() -> None:
     world.advance(10 * SECOND)
     world.put(msgspec.structs.replace(world.store.jobs["job"], schedule="@manually"))
     world.advance(60 * SECOND)
-    ran = [e for e in world.history.values() if e.state is State.SUCCESS]
+    ran = [e for e in world.history.values() if e.state is ExecutionState.SUCCESS]
     assert [e.env for e in sorted(ran, key=lambda e: e.decided)] == [{}, {"ASKED": "second"}]
     assert world.history["job", first, 0, ""].reason == Reason.SUPERSEDED
     skipped = Counter(e.reason for e in world.history.values() if e.trigger is Trigger.SCHEDULE)
@@ -207,10 +207,10 @@ def test_triggers_wait_beside_fires_for_a_concurrency_group() -> None:
     assert waiting(world)["job"] == 1 + len(asked)
     world.put(msgspec.structs.replace(world.store.jobs["job"], schedule="@manually"))
     world.advance(60 * SECOND)
-    ran = [e for e in world.history.values() if e.job == "job" and e.state is State.SUCCESS]
+    ran = [e for e in world.history.values() if e.job == "job" and e.state is ExecutionState.SUCCESS]
     assert {e.group for e in ran if e.trigger is Trigger.MANUAL} == set(asked)
     assert len(ran) == len(asked) + 1
-    skipped = {(e.trigger, e.reason) for e in world.history.values() if e.state is State.SKIPPED}
+    skipped = {(e.trigger, e.reason) for e in world.history.values() if e.state is ExecutionState.SKIPPED}
     assert skipped == {(Trigger.SCHEDULE, Reason.QUEUE_FULL)}
 
 
@@ -330,7 +330,7 @@ def test_every_priority_gets_its_turn() -> None:
     world.advance(5 * SECOND)
     world.trigger("modest")
     world.advance(1300 * SECOND, tick=SECOND)
-    assert [e.state for e in world.history.values() if e.job == "modest"] == [State.SUCCESS]
+    assert [e.state for e in world.history.values() if e.job == "modest"] == [ExecutionState.SUCCESS]
 
 
 @pytest.mark.parametrize(
@@ -344,7 +344,9 @@ def test_a_group_that_is_always_full_is_no_outage(concurrency: Concurrency, limi
         job = Job(f"job-{number}", 0, schedule="*/2 * * * * *", concurrency=concurrency, queue_limit=limit)
         world.put(msgspec.structs.replace(job, concurrency_groups=("checks",)))
     world.advance(300 * SECOND)
-    skipped = Counter(execution.job for execution in world.history.values() if execution.state is State.SKIPPED)
+    skipped = Counter(
+        execution.job for execution in world.history.values() if execution.state is ExecutionState.SKIPPED
+    )
     assert len(skipped) == 6
     assert min(skipped.values()) > 20
     assert [state.outage for state in world.store.states.values()] == [None] * 6

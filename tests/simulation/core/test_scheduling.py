@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, RetryPolicy
 from dkronpy.core.model.job_state import JobState, JobStatus
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -113,11 +113,11 @@ def test_every_fire_has_one_outcome_whatever_happens(seed: int) -> None:
         assert not node.running
         assert set(node.ended) == node.recorded, "a result was discarded before it was recorded"
         for key in node.starts:
-            assert world.history[key].state in (State.SUCCESS, State.FAILED)
+            assert world.history[key].state in (ExecutionState.SUCCESS, ExecutionState.FAILED)
     assert all(e.state.is_final for e in world.history.values())
     assert not world.store.triggers
     # Each successful group of the parent started its child once.
-    parents = [e for key, e in world.history.items() if key[0] == "every-2s" and e.state is State.SUCCESS]
+    parents = [e for key, e in world.history.items() if key[0] == "every-2s" and e.state is ExecutionState.SUCCESS]
     children = [e for key, e in world.history.items() if key[0] == "child" and e.attempt <= 1]
     assert len(children) == len(parents)
 
@@ -196,7 +196,7 @@ def test_an_outage_of_a_day_is_recorded_in_few_records() -> None:
     world.settle()
     quiet(world)
     check(world, "busy", world.store.edits["busy"])
-    missed = [e for e in world.history.values() if e.state is State.MISSED]
+    missed = [e for e in world.history.values() if e.state is ExecutionState.MISSED]
     assert sum(e.count for e in missed) > 86_000
     assert len(missed) <= 1100
     assert sum(1 for e in missed if e.count > 1) == 1
@@ -217,7 +217,7 @@ def test_catchup_policies_after_a_stop_of_30_seconds() -> None:
         world.settle()
         # The fire that is due just now is on time, and runs whatever the policy.
         assert len(world.nodes["n1"].starts) - before == max(runs, 1)
-        missed = [e for e in world.history.values() if e.state is State.MISSED]
+        missed = [e for e in world.history.values() if e.state is ExecutionState.MISSED]
         assert len(missed) == 30 - max(runs, 1)
 
 
@@ -231,7 +231,7 @@ def test_a_pause_is_recorded() -> None:
     world.pause(False)
     world.advance(5 * SECOND)
     quiet(world)
-    skipped = [e for e in world.history.values() if e.state is State.SKIPPED]
+    skipped = [e for e in world.history.values() if e.state is ExecutionState.SKIPPED]
     assert len(skipped) == 10
     assert {e.reason for e in skipped} == {Reason.PAUSED}
 
@@ -247,8 +247,8 @@ def test_forbid_records_skipped_runs_also_for_triggers() -> None:
     world.settle()
     quiet(world)
     states = Counter(e.state for e in world.history.values())
-    assert states[State.SKIPPED] == 1
-    (skip,) = [e for e in world.history.values() if e.state is State.SKIPPED]
+    assert states[ExecutionState.SKIPPED] == 1
+    (skip,) = [e for e in world.history.values() if e.state is ExecutionState.SKIPPED]
     assert skip.reason is Reason.OVERLAP
     assert str(first) in skip.error
 
@@ -293,7 +293,7 @@ def test_a_late_result_replaces_a_loss() -> None:
     assert world.scheduler is not None
     world.scheduler.inbox.lost.append((key, "the node is gone"))
     world.settle()
-    assert world.history[key].state is State.LOST
+    assert world.history[key].state is ExecutionState.LOST
     world.advance(10 * SECOND)
     assert key in world.nodes["n1"].ended
 
@@ -401,7 +401,7 @@ def test_drained_nodes_get_no_new_runs_but_finish_theirs() -> None:
     world.advance(10 * SECOND)
     waited = [e for e in world.history.values() if since < e.fire <= until]
     assert len(waited) == 2 * 5, "runs should use both nodes as soon as they are back"
-    assert {e.state for e in waited} == {State.SUCCESS}
+    assert {e.state for e in waited} == {ExecutionState.SUCCESS}
 
 
 def test_fires_without_a_matching_or_any_node() -> None:

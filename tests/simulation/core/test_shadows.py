@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Catchup, Concurrency, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason, Trigger
 from tests.conftest import seeds
 from tests.simulation.core.test_backfills import done, wanted
 from tests.simulation.core.test_scheduling import check, quiet, run
@@ -51,7 +51,9 @@ def test_each_fire_runs_or_is_a_shadows_by_the_definition_of_its_time(seed: int)
     assert world.store.states["switched"].shadow_until == edits[5].since
 
     check(world, "always", world.store.edits["always"])
-    assert {(record.state, record.reason) for record in records(world, "always")} == {(State.SKIPPED, Reason.SHADOW)}
+    assert {(record.state, record.reason) for record in records(world, "always")} == {
+        (ExecutionState.SKIPPED, Reason.SHADOW)
+    }
     assert not [key for node in world.nodes.values() for key in node.starts if key[0] == "always"]
     assert replace(world.store.states["always"], adopted=0, decided=0) == JobState(), "nothing is counted"
 
@@ -118,7 +120,7 @@ def test_the_outage_ends_and_earlier_runs_go_on_without_a_message() -> None:
     world.crash()
     world.run(6 * MINUTE)
     ran = [(record.state, record.reason) for record in records(world, "sync") if record.group in groups]
-    assert ran == [(State.FAILED, "")] * 4
+    assert ran == [(ExecutionState.FAILED, "")] * 4
     assert (world.said(), world.store.states["sync"].outage) == (told, None)
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from dkronpy.core.model.job import RetryPolicy, RetryTarget
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.simulation.core.test_declined_orders import Declining, triggered, with_job
 
 
@@ -20,7 +20,7 @@ def suspecting(suspected: set[str], **how: Any) -> Declining:
 
 def nodes_of_runs(world: Declining) -> set[tuple[str, ...]]:
     """Run the job several times, and return on which nodes each run has succeeded."""
-    return {tuple(one.node for one in triggered(world) if one.state is State.SUCCESS) for _ in range(12)}
+    return {tuple(one.node for one in triggered(world) if one.state is ExecutionState.SUCCESS) for _ in range(12)}
 
 
 @pytest.mark.parametrize(

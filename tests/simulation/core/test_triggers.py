@@ -12,7 +12,7 @@ import pytest
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, ScheduleEntry
 from dkronpy.core.model.parameter import Parameter
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -110,7 +110,7 @@ def test_triggers_survive_a_leader_dying_at_any_step() -> None:
             for what, group in asked.items():
                 name = "other" if what == "with a fire" else "job"
                 (execution,) = found[name, group]
-                expected = State.SKIPPED if what == "cancelled" else State.SUCCESS
+                expected = ExecutionState.SKIPPED if what == "cancelled" else ExecutionState.SUCCESS
                 assert execution.state is expected, (last, where, what, execution)
                 assert execution.trigger is Trigger.MANUAL
             starts = Counter(key[:2] for key in world.nodes["n1"].starts)
@@ -228,7 +228,7 @@ def test_no_server_leads_when_a_trigger_is_due(catchup: Catchup, late: int, reas
     world.advance(10 * SECOND)
     (execution,) = world.history.values()
     assert execution.reason == reason
-    assert execution.state is (State.MISSED if reason else State.SUCCESS)
+    assert execution.state is (ExecutionState.MISSED if reason else ExecutionState.SUCCESS)
 
 
 def test_a_trigger_for_now_never_expires() -> None:
@@ -238,7 +238,7 @@ def test_a_trigger_for_now_never_expires() -> None:
     world.advance(86_400 * SECOND, tick=3600 * SECOND)
     world.take_lead()
     world.advance(10 * SECOND)
-    assert [e.state for e in world.history.values()] == [State.SUCCESS]
+    assert [e.state for e in world.history.values()] == [ExecutionState.SUCCESS]
 
 
 @pytest.mark.parametrize("what", ["pause", "calendar", "disabled", "expired"])
@@ -256,8 +256,8 @@ def test_triggers_for_later_follow_the_rules_for_fires(what: str) -> None:
     world.advance(30 * SECOND)
     reasons = {"pause": Reason.PAUSED, "calendar": Reason.EXCLUDED}
     now, later = sorted(world.history.values(), key=lambda execution: execution.fire)
-    assert now.state is State.SUCCESS
-    assert (later.state, later.reason) == (State.SKIPPED, reasons.get(what, Reason.DISABLED))
+    assert now.state is ExecutionState.SUCCESS
+    assert (later.state, later.reason) == (ExecutionState.SKIPPED, reasons.get(what, Reason.DISABLED))
 
 
 def test_triggers_end_with_their_job() -> None:
@@ -312,5 +312,5 @@ def test_a_trigger_waits_for_a_job_that_the_leader_does_not_know_yet() -> None:
     assert not world.history
     world.advance(10 * SECOND)
     states = {execution.group: execution.state for execution in world.history.values()}
-    assert states == {kept: State.SUCCESS, cancelled: State.SKIPPED}
+    assert states == {kept: ExecutionState.SUCCESS, cancelled: ExecutionState.SKIPPED}
     assert not world.store.kills

@@ -16,7 +16,7 @@ from dkronpy.core.model.job import (
     RetryTarget,
     ScheduleEntry,
 )
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
@@ -124,6 +124,8 @@ def test_a_plain_job_continues_beside_any_others(jobs: list[Job], seed: int, out
     before = world.now
     world.advance(5 * SECOND, tick=SECOND)
     records = [execution for record in world.store.runs.values() for execution in record.executions]
-    fires = {e.fire for e in [*world.history.values(), *records] if e.job == "probe" and e.state is not State.MISSED}
+    fires = {
+        e.fire for e in [*world.history.values(), *records] if e.job == "probe" and e.state is not ExecutionState.MISSED
+    }
     due = range(before // SECOND + 1, world.now // SECOND + 1)
     assert {second * SECOND for second in due} <= fires

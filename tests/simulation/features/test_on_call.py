@@ -13,7 +13,7 @@ from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Job
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.outage import Escalation, NotificationReason, NotifySettings, Urgency
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from tests.conftest import seeds
@@ -51,7 +51,7 @@ class OnCall(Watched):
     def _report(self, ended: ExecutionEnded) -> None:
         name = ended.key[0]
         if name in self.failing:
-            ended = msgspec.structs.replace(ended, state=State.FAILED, exit_code=1, cause=self.failing[name])
+            ended = msgspec.structs.replace(ended, state=ExecutionState.FAILED, exit_code=1, cause=self.failing[name])
         ended = msgspec.structs.replace(ended, started=ended.finished - self.takes.get(name, 0))
         self.nodes[ended.key[3]].ended[ended.key] = ended
         super()._report(ended)

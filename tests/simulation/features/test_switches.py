@@ -8,7 +8,7 @@ import pytest
 
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.features.migration.model import cutover_rules
 from tests.conftest import seeds
 from tests.simulation.world import SECOND, World
@@ -105,6 +105,6 @@ def test_a_shadow_records_where_it_would_have_run() -> None:
     world.wait(5)
     records = list(world.history.values())
     assert len(records) == 5
-    assert {(each.state, each.reason) for each in records} == {(State.SKIPPED, Reason.SHADOW)}
+    assert {(each.state, each.reason) for each in records} == {(ExecutionState.SKIPPED, Reason.SHADOW)}
     assert all(each.error.endswith("on n1, n2") for each in records)
     assert not any(node.starts for node in world.nodes.values())

@@ -25,7 +25,7 @@ from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.outage import NotificationReason, NotifySettings, Urgency
 from dkronpy.core.model.records import Backfill, BackfillPolicy
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.messages.gathering import current_facts
@@ -290,8 +290,14 @@ class Week(Watched):
     def _nodes_work(self):
         for node in self.nodes.values():
             for key in [key for key, end in node.running.items() if end <= self.now]:
-                state = State.KILLED if key in node.killed else State.FAILED if key in self._causes else State.SUCCESS
-                end, code = node.running.pop(key), int(state is not State.SUCCESS)
+                state = (
+                    ExecutionState.KILLED
+                    if key in node.killed
+                    else ExecutionState.FAILED
+                    if key in self._causes
+                    else ExecutionState.SUCCESS
+                )
+                end, code = node.running.pop(key), int(state is not ExecutionState.SUCCESS)
                 node.ended[key] = ExecutionEnded(
                     key, state, node.starts[key], end, code, cause=self._causes.get(key, "")
                 )

@@ -32,7 +32,7 @@ from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, Peer, PeerState
 from dkronpy.core.model.records import RunRecord
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.model.notification import Notification
@@ -321,7 +321,7 @@ async def _serve(directory: Path, port: int, jobs: int) -> None:
                 "tags": {"dkron_server": "true:1"},
             }
             await node.catalog.jobs.put(validate_job(job, now=0), by="test")
-            run = Execution(f"job{number}", GROUP, 1, NODE, State.SUCCESS, started=GROUP, finished=GROUP + 1)
+            run = Execution(f"job{number}", GROUP, 1, NODE, ExecutionState.SUCCESS, started=GROUP, finished=GROUP + 1)
             if number % 2:
                 await node.finish(run, b"some output\n")
             else:

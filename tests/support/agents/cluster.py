@@ -15,7 +15,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.util.net.hosts import join_host_port
 from tests.support import forked
@@ -381,10 +381,14 @@ class Cluster:
             except OSError as error:
                 recorded, silent = [], str(error)
             ran = Counter(
-                (e["job_name"], e["id"]) for e in recorded if State(e["state"]).may_have_run and e["started_at"]
+                (e["job_name"], e["id"])
+                for e in recorded
+                if ExecutionState(e["state"]).may_have_run and e["started_at"]
             )
             witnessed = Counter((job, execution) for job, _, _, execution in self.lines(since, until_))
-            found = [f"{e['job_name']} {e['id']}: {e['state']}" for e in recorded if not State(e["state"]).is_final]
+            found = [
+                f"{e['job_name']} {e['id']}: {e['state']}" for e in recorded if not ExecutionState(e["state"]).is_final
+            ]
             found += [
                 f"{' '.join(key)}: {witnessed[key]} in the witness file, {ran[key]} in the history"
                 for key in sorted(witnessed.keys() | ran.keys())

@@ -23,7 +23,7 @@ from aiohttp import web
 from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.records import RunRecord
-from dkronpy.core.model.runs.execution import Execution, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.store.contract import Delete, Operation, Put
@@ -53,7 +53,7 @@ VIEWS = {
 _SECOND = 1_000_000_000
 _TICK = 0.1
 """Seconds between two commits of started and finished runs."""
-_ENDS = (State.SUCCESS,) * 18 + (State.FAILED, State.SKIPPED)
+_ENDS = (ExecutionState.SUCCESS,) * 18 + (ExecutionState.FAILED, ExecutionState.SKIPPED)
 
 
 _T = TypeVar("_T")
@@ -117,12 +117,12 @@ def _fill(path: Path, executions: Iterable[Execution]) -> None:
     connection.close()
 
 
-def _run(job: str, group: int, state: State) -> Execution:
-    if state is State.SKIPPED:
+def _run(job: str, group: int, state: ExecutionState) -> Execution:
+    if state is ExecutionState.SKIPPED:
         return Execution(job, group, 0, "", state, "overlap", fire=group, decided=group)
     started = group + 20_000_000
     finished = None if not state.is_final else started + 800_000_000 + group % 700_000_000
-    code = None if not state.is_final else int(state is not State.SUCCESS)
+    code = None if not state.is_final else int(state is not ExecutionState.SUCCESS)
     return Execution(
         job, group, 1, NODE, state, trigger=Trigger.SCHEDULE, fire=group, decided=group + 2_000_000, started=started,
         finished=finished, exit_code=code, epoch=1, output_size=0,
@@ -141,11 +141,11 @@ async def _live(node: ApiNode, jobs: int, rate: int) -> None:
     while True:
         tick = asyncio.get_running_loop().time() + _TICK
         now = time.time_ns()
-        begun = [_run(job_name(next(numbers)), now + n, State.RUNNING) for n in range(round(rate * _TICK))]
+        begun = [_run(job_name(next(numbers)), now + n, ExecutionState.RUNNING) for n in range(round(rate * _TICK))]
         written: list[Operation] = [Put(node.keys.run(run.job, run.group), encode(RunRecord((run,)))) for run in begun]
         flying.append(begun)
         if len(flying) > round(1 / _TICK):
-            ended = [_run(run.job, run.group, State.SUCCESS) for run in flying.pop(0)]
+            ended = [_run(run.job, run.group, ExecutionState.SUCCESS) for run in flying.pop(0)]
             await node.history.write(ended, [])
             await node.write(*_kept(node, ended))
             written += [Delete(node.keys.run(run.job, run.group)) for run in ended]

@@ -12,7 +12,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import Flapping, Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.values.fields import parse_document
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.features.alerts.kinds import CHANNELS
@@ -114,7 +114,7 @@ class World:
         ran = {
             "attempt": 1,
             "node": "db1",
-            "state": State.FAILED,
+            "state": ExecutionState.FAILED,
             "fire": group,
             "decided": group,
             "started": group + 12 * SECOND,

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from dkronpy import __version__
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.support import forked
 from tests.support.processes import Agent, etcds, runners
 from tests.support.programs import SYSTEM
@@ -114,7 +114,7 @@ def _use(agent: Agent) -> None:
     counts = {"plain": 1, "fails": 2, "parent": 1, "child": 1, "both": 1, "hashed": 1, "check": 1, "web": 1}
 
     def ended(name: str) -> list[Any]:
-        return [execution for execution in agent.executions(name) if State(execution["state"]).is_final]
+        return [execution for execution in agent.executions(name) if ExecutionState(execution["state"]).is_final]
 
     for name, count in counts.items():
         until(lambda name=name, count=count: len(ended(name)) >= count, 120, f"{name} has run")

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from dkronpy.core.model.auth.audit import AuditEvent
-    from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+    from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
     from dkronpy.core.model.runs.statistics import JobStatistics
 
     Key = tuple[str, int, int, str]
@@ -93,7 +93,7 @@ class MemoryHistory(History):
     async def open(self) -> None:
         self._open = True
 
-    def state(self, key: Key) -> State | None:
+    def state(self, key: Key) -> ExecutionState | None:
         """Return an execution's state; None if it does not exist."""
         held = self._executions.get(key)
         return None if held is None else held.state

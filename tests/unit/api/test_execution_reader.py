@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.api.base.execution_reader import ExecutionReader
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.output_feed import OutputFeed
@@ -22,7 +22,7 @@ EXECUTIONS = st.lists(
             group=st.integers(1, 6),
             attempt=st.integers(1, 2),
             node=st.sampled_from(["n", "m"]),
-            state=st.sampled_from([State.SUCCESS, State.RUNNING]),
+            state=st.sampled_from([ExecutionState.SUCCESS, ExecutionState.RUNNING]),
         ),
         st.sampled_from(["store", "history", "both"]),
     ),
@@ -58,7 +58,7 @@ async def test_pages_are_the_whole_list(placed: list[tuple[Execution, str]], lim
     assert seen == expected
     finished = [execution for execution, _ in placed if job in (None, execution.job)]
     twice = sum(
-        place == "both" and execution.state is State.RUNNING
+        place == "both" and execution.state is ExecutionState.RUNNING
         for execution, place in placed
         if job in (None, execution.job)
     )

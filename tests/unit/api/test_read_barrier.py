@@ -8,7 +8,7 @@ import pytest
 
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.core.model.records import RunRecord
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
@@ -19,7 +19,7 @@ from tests.support.storage.memory_store import MemoryStore
 from tests.support.virtual_time import run
 
 KEYS = Keys("dkron")
-RUN = Execution("report", 1, 1, "n1", state=State.SUCCESS, output_size=5)
+RUN = Execution("report", 1, 1, "n1", state=ExecutionState.SUCCESS, output_size=5)
 
 
 class LaggingHistory(MemoryHistory):

@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded
-from dkronpy.core.model.runs.execution import State, Usage
+from dkronpy.core.model.runs.execution import ExecutionState, Usage
 from dkronpy.runner.journal import (
     MAX_ERROR_CHARS,
     RESERVED_BYTES_PER_EXECUTION,
@@ -54,13 +54,13 @@ def path(tmp_path: Path) -> Path:
 
 
 def test_appended_records_are_replayed(path: Path):
-    ended = ExecutionEnded(KEY, State.FAILED, 1, 2, 3, "why", 4, "hash", 4, b"", usage=Usage(5, None))
+    ended = ExecutionEnded(KEY, ExecutionState.FAILED, 1, 2, 3, "why", 4, "hash", 4, b"", usage=Usage(5, None))
     records = [
         Opened("boot", 1),
         accepted(1),
         Spawned("a", 1, MainProcess(2, 3, 3), 4, 5),
         Spawned("b", 1),
-        Stopping("a", State.KILLED, "why", 7),
+        Stopping("a", ExecutionState.KILLED, "why", 7),
         Exited("a", 8, None),
         Finished("a", ended),
         Acked(9, ["a", "b"]),
@@ -193,11 +193,13 @@ def test_room_for_the_end_is_reserved_with_the_order(path: Path, monkeypatch: py
     for number in range(1000):
         key = ("x" * 64, 2**63 - 1, 1000, "n" * 255)
         run = f"{number:032x}"
-        ended = ExecutionEnded(key, State.TIMED_OUT, 2**63, 2**63, 255, longest, 2**60, "f" * 64, 2**60, usage=usage)
+        ended = ExecutionEnded(
+            key, ExecutionState.TIMED_OUT, 2**63, 2**63, 255, longest, 2**60, "f" * 64, 2**60, usage=usage
+        )
         ended = msgspec.structs.replace(ended, cause=f"{'/' * 120} on {key[3]} can't be reached")
         for record in (
             Spawned(run, 2**63, MainProcess(2**22, 2**63, 2**63), 2**63, 2**63),
-            Stopping(run, State.TIMED_OUT, longest, 2**63),
+            Stopping(run, ExecutionState.TIMED_OUT, longest, 2**63),
             Exited(run, 2**63, 255, usage),
             Finished(run, ended),
             Acked(2**63, [run]),
@@ -268,15 +270,21 @@ def test_a_failed_compaction_keeps_the_journal(path: Path, monkeypatch: pytest.M
 def test_the_memory_knows_recent_executions_and_forgets_old_ones():
     memory = AcknowledgedExecutions(keep=100)
     first = [spool_name(("job", number, 1, "node")) for number in range(70_000)]
-    memory.add(dict.fromkeys(first, State.SUCCESS), 1000)
-    states = (State.SUCCESS, State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST)
+    memory.add(dict.fromkeys(first, ExecutionState.SUCCESS), 1000)
+    states = (
+        ExecutionState.SUCCESS,
+        ExecutionState.FAILED,
+        ExecutionState.TIMED_OUT,
+        ExecutionState.KILLED,
+        ExecutionState.LOST,
+    )
     later = {spool_name(("job", number, 2, "node")): state for number, state in enumerate(states)}
     memory.add(later, 1050)
     restored = AcknowledgedExecutions(keep=100)
     for record in memory.records():
         restored.restore(record)
     for known in (memory, restored):
-        assert {known.find_state(run) for run in first[::1000]} == {State.SUCCESS}
+        assert {known.find_state(run) for run in first[::1000]} == {ExecutionState.SUCCESS}
         assert {run: known.find_state(run) for run in later} == later
         assert known.find_state(spool_name(("job", 1, 3, "node"))) is None
     memory.add({}, 1101)

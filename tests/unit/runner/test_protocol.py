@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionStarted, ExecutionStatus, OutputGrew
-from dkronpy.core.model.runs.execution import State, Usage
+from dkronpy.core.model.runs.execution import ExecutionState, Usage
 from dkronpy.runner.protocol import (
     MAX_MESSAGE_BYTES,
     FromAgent,
@@ -28,7 +28,9 @@ from dkronpy.runner.protocol import (
 )
 
 KEY = ("job", 1, 2, "node")
-ENDED = ExecutionEnded(KEY, State.TIMED_OUT, 1, 2, 137, "too long", 9, "00ff", 0, b"\0out\xff", usage=Usage(3, 4))
+ENDED = ExecutionEnded(
+    KEY, ExecutionState.TIMED_OUT, 1, 2, 137, "too long", 9, "00ff", 0, b"\0out\xff", usage=Usage(3, 4)
+)
 FROM_AGENT = [
     RunnerHello((1, 2)),
     RunnerStart(1, [Dispatch(*KEY, "shell", {"a": "b"}, {"C": "d"})]),

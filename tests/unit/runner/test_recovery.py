@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.runner.journal import Accepted, Acked, AcknowledgedExecutions, JournalRecord, Opened, Spawned
 from dkronpy.runner.takeover import find_unacknowledged
 
@@ -31,4 +31,4 @@ def test_acknowledgements_hold_in_any_order_of_the_journals(journals: tuple[list
         THREE.id: (THREE, "b"),
     }
     assert set(found[THREE.id].later_records) == {Spawned(THREE.id, 5)}
-    assert [memory.find_state(run.id) for run in (ONE, TWO, THREE)] == [State.LOST, None, None]
+    assert [memory.find_state(run.id) for run in (ONE, TWO, THREE)] == [ExecutionState.LOST, None, None]

@@ -12,7 +12,7 @@ import msgspec
 
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.store_id import StoreId
-from dkronpy.core.model.runs.execution import State, Usage
+from dkronpy.core.model.runs.execution import ExecutionState, Usage
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.environment import find_secret_names, options_with_secrets
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -74,7 +74,7 @@ class ExecutionEnded(msgspec.Struct, frozen=True, gc=False, tag="ended", array_l
     `tail_start`, so the leader need not ask for it."""
 
     key: ExecutionKey
-    state: State
+    state: ExecutionState
     started: TimeNs | None
     finished: TimeNs
     exit_code: int | None = None

@@ -38,7 +38,7 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     at: TimeNs = 0
 
 
-class State(StrEnum):
+class ExecutionState(StrEnum):
     """The state of an execution. The last seven are final."""
 
     QUEUED = "queued"
@@ -69,9 +69,11 @@ class State(StrEnum):
         return self._value_ not in _NEVER_RAN_STATES
 
 
-_UNFINISHED_STATES = frozenset(state.value for state in (State.QUEUED, State.DISPATCHED, State.RUNNING))
+_UNFINISHED_STATES = frozenset(
+    state.value for state in (ExecutionState.QUEUED, ExecutionState.DISPATCHED, ExecutionState.RUNNING)
+)
 """Plain strings, because they are faster to look up: planning checks every execution."""
-_NEVER_RAN_STATES = frozenset(state.value for state in (State.SKIPPED, State.MISSED))
+_NEVER_RAN_STATES = frozenset(state.value for state in (ExecutionState.SKIPPED, ExecutionState.MISSED))
 
 
 class Trigger(StrEnum):
@@ -208,7 +210,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     group: int
     attempt: int = 0
     node: str = ""
-    state: State = State.DISPATCHED
+    state: ExecutionState = ExecutionState.DISPATCHED
     reason: str = ""
     trigger: Trigger = Trigger.SCHEDULE
     fire: TimeNs = 0
@@ -309,7 +311,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def success(self) -> bool:
-        return self.state is State.SUCCESS
+        return self.state is ExecutionState.SUCCESS
 
     @property
     def is_recalled(self) -> bool:
@@ -319,7 +321,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def is_unsent(self) -> bool:
         """Whether the dispatch has yet to be sent, because the node was not connected when the leader chose it."""
-        return self.state is State.DISPATCHED and not self.spool
+        return self.state is ExecutionState.DISPATCHED and not self.spool
 
     @property
     def counts_as_missed(self) -> bool:
@@ -329,7 +331,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def is_waiting(self) -> bool:
         """Whether this is the placeholder of a run that waits for its turn or for a node, and has no node yet."""
-        return self.state is State.QUEUED and not self.attempt
+        return self.state is ExecutionState.QUEUED and not self.attempt
 
 
 def execution_id(group: int, attempt: int, node: str) -> str:

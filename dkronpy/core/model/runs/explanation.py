@@ -6,13 +6,13 @@ import signal
 from collections.abc import Callable
 from typing import Final
 
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
 
 FAILURE_VERBS: Final = {
-    State.FAILED: "failed",
-    State.TIMED_OUT: "timed out",
-    State.KILLED: "was killed",
-    State.LOST: "was lost",
+    ExecutionState.FAILED: "failed",
+    ExecutionState.TIMED_OUT: "timed out",
+    ExecutionState.KILLED: "was killed",
+    ExecutionState.LOST: "was lost",
 }
 """What happened to an execution that ran but did not succeed."""
 REPLACED_ERROR: Final = "a newer run replaced it"
@@ -64,7 +64,7 @@ def describe_obstacle(obstacle: Obstacle) -> str:
     if obstacle.nodes:
         return f"it would have run on {', '.join(obstacle.nodes)}"
     if obstacle.otherwise:
-        skipped = Execution("", 0, state=State.SKIPPED, reason=obstacle.otherwise)
+        skipped = Execution("", 0, state=ExecutionState.SKIPPED, reason=obstacle.otherwise)
         return f"it would not have run anyway: {explain_reason(skipped)}"
     if obstacle.in_flight:
         return f"run {obstacle.in_flight} is in flight"
@@ -97,7 +97,9 @@ def explain_reason(execution: Execution, name_run: Callable[[int], str] | None =
         return f"all places in {', '.join(obstacle.full_groups)} are taken"
     if obstacle.ahead and name_run:
         return f"{name_run(obstacle.ahead)} {'comes first' if execution.is_waiting else 'was already waiting'}"
-    if error and (obstacle.executor or (execution.state is State.SKIPPED and reason in _SELF_EXPLAINING_REASONS)):
+    if error and (
+        obstacle.executor or (execution.state is ExecutionState.SKIPPED and reason in _SELF_EXPLAINING_REASONS)
+    ):
         return error
     if (template := (_WAITING_TEXTS if execution.is_waiting else _REASON_TEXTS).get(reason)) is None:
         return reason
@@ -114,10 +116,10 @@ def advice_for_reason(reason: str) -> str:
 
 
 def explain_failure(execution: Execution) -> str:
-    if execution.state is State.MISSED:
+    if execution.state is ExecutionState.MISSED:
         return execution.error or explain_reason(execution)
     code = execution.exit_code
-    if execution.error or code is None or execution.state is not State.FAILED:
+    if execution.error or code is None or execution.state is not ExecutionState.FAILED:
         return execution.error
     if execution.check:
         return f"{execution.check} (exit code {code})"

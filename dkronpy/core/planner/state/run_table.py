@@ -6,7 +6,7 @@ import heapq
 from collections.abc import Iterator
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.values.units import TimeNs
@@ -34,7 +34,7 @@ class RunTable(dict[tuple[str, int], Run]):
             self.in_flight.setdefault(run.job, set()).add(run.group)
             self._queue.acquire_slot(run.concurrency_group)
         for key, execution in run.executions.items():
-            if execution.state is State.QUEUED and not execution.is_waiting:
+            if execution.state is ExecutionState.QUEUED and not execution.is_waiting:
                 heapq.heappush(self.retries, (execution.not_before, key))
 
     def end_run(self, run: Run) -> None:
@@ -89,5 +89,5 @@ class RunTable(dict[tuple[str, int], Run]):
         out, even if their host is a node."""
         for job in self.in_flight:
             for execution in self.executions_in_flight(job):
-                if execution.state in (State.DISPATCHED, State.RUNNING) and not execution.reported:
+                if execution.state in (ExecutionState.DISPATCHED, ExecutionState.RUNNING) and not execution.reported:
                     yield execution

@@ -17,7 +17,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import EarlyFires, JobState
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor, Pause, merge_ranges
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import DefinitionTimeline, TimeRange, split_by_definition
 from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
@@ -116,7 +116,7 @@ def _is_wrong(execution: Execution, rewind_to: TimeNs, now: TimeNs) -> bool:
     if execution.count > 1 and execution.reason in _OVERLAP_REASONS:
         return False
     end = max(execution.fire, execution.last)
-    return end > now or (end >= rewind_to and (execution.state is State.MISSED or execution.count > 1))
+    return end > now or (end >= rewind_to and (execution.state is ExecutionState.MISSED or execution.count > 1))
 
 
 def _fires_that_ran(
@@ -152,7 +152,7 @@ def _correct_run(run: Run, timeline: DefinitionTimeline, rewind_to: TimeNs, now:
             if shortened is None:
                 return None
             changed.append(shortened)
-        elif execution.state is State.QUEUED and execution.decided > now:
+        elif execution.state is ExecutionState.QUEUED and execution.decided > now:
             wait = max(execution.not_before - execution.decided, 0)
             until = now + wait if execution.not_before else 0
             changed.append(replace(execution, decided=now, not_before=until))

@@ -14,7 +14,7 @@ from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.alert_state import NotifiedRecipient
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import NotificationReason, NotifyEvent, Outage, OutageKind, Urgency
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
 from dkronpy.core.planner.run import Run
 from dkronpy.core.schedule.wording import TimeFormatter
@@ -70,7 +70,9 @@ class JobFailure:
     def is_part_of(self, outage: Outage) -> bool:
         if not self.run:
             return outage.blocked_by != "" and outage.since == self.at
-        if outage.problem is not OutageKind.FAILED and any(one.state is State.FAILED for one in self.failed_attempts):
+        if outage.problem is not OutageKind.FAILED and any(
+            one.state is ExecutionState.FAILED for one in self.failed_attempts
+        ):
             return False  # that a run is late or slow doesn't say that it has failed
         between = bool(self.failed_attempts) and outage.since <= self.at and self.group < outage.last
         return between or self.group in (outage.group, outage.last)
@@ -392,6 +394,6 @@ def _incident_key(subject: NotificationSubject) -> tuple[bool, int]:
 
 def _was_displaced(execution: Execution) -> bool:
     """Whether the execution was skipped or killed in favour of another run of its job."""
-    if execution.state is State.KILLED:
+    if execution.state is ExecutionState.KILLED:
         return execution.attempt == 1 and execution.error == REPLACED_ERROR
-    return execution.state is State.SKIPPED and execution.reason in _OVERLAP_SKIPS
+    return execution.state is ExecutionState.SKIPPED and execution.reason in _OVERLAP_SKIPS

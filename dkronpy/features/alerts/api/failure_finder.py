@@ -15,7 +15,7 @@ from dkronpy.api.runs.explain_records import due_time, group_by_run
 from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.outage import Outage
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.run import Run
 from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.times import format_rfc3339
@@ -37,7 +37,9 @@ from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery
 
 _MAX_READ_RECORDS: Final = 1000
 """How many executions, and how many audit events, are read before and after a failure."""
-_FAILED_STATES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
+_FAILED_STATES: Final = frozenset(
+    {ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.KILLED, ExecutionState.LOST, ExecutionState.MISSED}
+)
 
 
 class FailureFinder(ContextUser):

@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import DurationTrend, OutageKind
-from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, State
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import advice_for_reason, explain_failure
 from dkronpy.core.planner.missing_nodes import join_names_with_verb
 from dkronpy.core.schedule.wording import TimeFormatter, format_span, job_time_formatter
@@ -133,7 +133,7 @@ def _execution_rows(job: SubjectFacts, execution: Execution, format_time: TimeFo
     delay = f", started {format_span(late)} late" if late >= SECOND else ""
     label = "Due" if execution.trigger in FIRE_TRIGGERS else "Triggered"
     yield label, format_time(execution.fire or execution.group) + by + delay
-    if execution.started and execution.finished and execution.state is not State.LOST:
+    if execution.started and execution.finished and execution.state is not ExecutionState.LOST:
         yield "Ran for", format_span(execution.finished - execution.started)
     if job.error_line and execution.exit_code is not None:  # otherwise the subject line shows the result
         yield "Result", explain_failure(execution)
@@ -154,7 +154,7 @@ def _describe_changes(facts: MessageFacts, job: SubjectFacts, execution: Executi
         return
     if success.node != execution.node:
         yield f"It ran on {success.node} then, and on {execution.node} now."
-    if execution.started and execution.finished and success.started and execution.state is not State.LOST:
+    if execution.started and execution.finished and success.started and execution.state is not ExecutionState.LOST:
         duration = execution.finished - execution.started
         earlier_duration = success.finished - success.started
         if max(duration, earlier_duration) > SECOND and not earlier_duration / 2 <= duration <= earlier_duration * 2:
@@ -233,7 +233,7 @@ def _suggest_fix(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
         case JobCondition.WAITING:
             yield "It starts as soon as it can."
             yield "" if outage.node else "Check what it waits for."
-        case JobCondition.FAILED if outage.node or (execution is not None and execution.state is State.LOST):
+        case JobCondition.FAILED if outage.node or (execution is not None and execution.state is ExecutionState.LOST):
             yield "Check whether it did its work before you run it again."
         case JobCondition.FAILED:
             yield "Fix the cause, then run the job again."

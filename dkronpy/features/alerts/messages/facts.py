@@ -12,7 +12,7 @@ import msgspec
 from dkronpy.core.model.faults import HealthCheck, HealthChecks
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.outage import NotificationReason, Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 
@@ -84,7 +84,9 @@ class SubjectFacts(msgspec.Struct, frozen=True):
     def failed_executions(self) -> tuple[Execution, ...]:
         """The executions that did not succeed. Lost and missed executions come last."""
         failures = (execution for execution in self.run if not execution.success)
-        return tuple(sorted(failures, key=lambda execution: execution.state in (State.LOST, State.MISSED)))
+        return tuple(
+            sorted(failures, key=lambda execution: execution.state in (ExecutionState.LOST, ExecutionState.MISSED))
+        )
 
     @property
     def is_broken(self) -> bool:

@@ -19,7 +19,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.outage import NotificationReason, Outage, OutageKind
 from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_error_line
-from dkronpy.core.model.runs.execution import Execution, State, parse_execution_id
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_execution_id
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR, describe_signal
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.exclusions import Exclusions
@@ -130,7 +130,7 @@ MAX_DETAILED_JOBS: Final = 3
 READ_TIMEOUT_SECONDS: Final = 10.0
 """How long to wait for the history, and again for the store. After that, the message is sent without their data."""
 _MAX_OUTPUT_POLLS: Final = 20
-_NEVER_RAN_STATES: Final = frozenset({State.SKIPPED, State.MISSED})
+_NEVER_RAN_STATES: Final = frozenset({ExecutionState.SKIPPED, ExecutionState.MISSED})
 
 FactReader = Callable[[SubjectFacts], Awaitable[SubjectFacts]]
 
@@ -212,7 +212,7 @@ class FactGatherer:
         if not facts.has_details or facts.subject.trend is not None:
             return facts
         first = facts.outage.group or facts.outage.last or facts.outage.since
-        before = ExecutionQuery(job=facts.subject.name, states=frozenset({State.SUCCESS}), until=first - 1)
+        before = ExecutionQuery(job=facts.subject.name, states=frozenset({ExecutionState.SUCCESS}), until=first - 1)
         if successes := (await self.history.query(before, limit=1)).executions:
             last = successes[0]
             success = LastSuccess(last.decided or last.group, last.node, last.started or 0, last.finished or 0)
@@ -300,7 +300,9 @@ def _last_run(outage: Outage) -> int:
 
 def _has_failed(run: Sequence[Execution]) -> bool:
     """Return whether a run has ended without success. A skip doesn't count: an earlier run may still be going."""
-    failures = [execution for execution in run if not execution.success and execution.state is not State.SKIPPED]
+    failures = [
+        execution for execution in run if not execution.success and execution.state is not ExecutionState.SKIPPED
+    ]
     return len(failures) > 0 and all(execution.state.is_final for execution in run)
 
 
@@ -319,13 +321,13 @@ def _with_attempts(facts: SubjectFacts, executions: Sequence[Execution]) -> Subj
 
 
 def _is_cancelled_retry(execution: Execution) -> bool:
-    unstarted = not execution.started and execution.state in (State.KILLED, State.SKIPPED)
+    unstarted = not execution.started and execution.state in (ExecutionState.KILLED, ExecutionState.SKIPPED)
     return execution.attempt > 1 and (unstarted or execution.error == REPLACED_ERROR)
 
 
 def _find_error_line(execution: Execution, output: bytes) -> str:
     """Return the output line that says why the execution failed. A killed program had no chance to write one."""
-    if execution.state is not State.FAILED or execution.error or describe_signal(execution.exit_code or 0):
+    if execution.state is not ExecutionState.FAILED or execution.error or describe_signal(execution.exit_code or 0):
         return ""
     if not execution.check:
         return to_single_line(find_error_line(output))

@@ -9,7 +9,7 @@ from enum import Enum
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.outage import Flapping, NotificationReason, OutageKind
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.model.runs.explanation import FAILURE_VERBS, explain_failure, explain_reason
 from dkronpy.core.schedule.wording import format_since, format_span
 from dkronpy.core.values.units import TimeNs
@@ -113,7 +113,7 @@ def _describe_missed_run(facts: SubjectFacts) -> Headline:
     if facts.job is not None and facts.job.is_external:
         return Headline(JobCondition.MISSED, "did not report a run" if outage.ended else "has not reported a run")
     first = next(iter(facts.failed_executions), None)
-    if first is not None and first.state is State.KILLED:
+    if first is not None and first.state is ExecutionState.KILLED:
         return Headline(JobCondition.REPLACED, "did not finish", f" on {first.node}", outage.detail or first.error)
     reason = _describe_absence(facts) or outage.detail or (explain_reason(first) if first is not None else "")
     return Headline(JobCondition.MISSED, "did not run", reason=reason)

@@ -14,8 +14,8 @@ from pydantic import AfterValidator, Field
 
 from dkronpy.core.model.calendar import Blackouts
 from dkronpy.core.model.outage import Escalation
-from dkronpy.core.options.options import OptionReader
-from dkronpy.core.options.processors import NOTIFIERS, Problems
+from dkronpy.core.options.options import OptionReader, Problems
+from dkronpy.core.options.processors import NOTIFIERS
 from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, GroupName, List, MapKey, Text, TextMap, Value, ValueMap
 from dkronpy.core.values.units import TimeNs

@@ -15,7 +15,7 @@ from dkronpy.core.model.alert_state import StagedNotificationLog
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind
-from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.planner.counters import DURATION_SAMPLE_SIZE, usual_duration
 from dkronpy.core.planner.missing_nodes import unknown_last_node
@@ -214,13 +214,15 @@ def record_failed_run(
     `killed_by` and `cause` describe the execution that ended last. `killed_by` is a user's name, "" if a newer run
     replaced the execution, or None if it was not killed. A run that a user has killed is no outage."""
     failed = [execution for execution in run.last_attempts() if not execution.success]
-    if killed_by is not None and all(execution.state is State.KILLED for execution in failed):
+    if killed_by is not None and all(execution.state is ExecutionState.KILLED for execution in failed):
         if killed_by:
             return state
         if all(execution.attempt == 1 for execution in failed):  # otherwise it has failed, and lost its retry
             why = "the next run was due before it had finished"
             return record_displaced_run(alerts, state, job, failed[0], "replaced", why)
-    lost_on = [execution.node for execution in failed if execution.state in (State.LOST, State.MISSED)]
+    lost_on = [
+        execution.node for execution in failed if execution.state in (ExecutionState.LOST, ExecutionState.MISSED)
+    ]
     away = [node for node in lost_on if node not in alerts.scheduler.spools]  # only connected nodes have an entry
     node = away[0] if away and len(away) == len(failed) else ""
     where = [execution.node for execution in failed]
@@ -237,7 +239,7 @@ def reconcile_older_run(alerts: AlertState, job: str, before: JobState, after: J
 
 def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Execution, detail: str = "") -> JobState:
     """Return the job's state after fires that should have run but did not."""
-    lacks_node = result.state is State.MISSED and result.reason == Reason.SUPERSEDED
+    lacks_node = result.state is ExecutionState.MISSED and result.reason == Reason.SUPERSEDED
     lacks_node = lacks_node or result.reason in (Reason.NO_TARGET, Reason.NOT_WANTED)
     node = find_absent_node(alerts.scheduler, state, job) if lacks_node else ""
     since = result.group if result.trigger is Trigger.BACKFILL else result.fire
@@ -280,7 +282,7 @@ def record_overlap_skip(alerts: AlertState, state: JobState, job: Job, result: E
     oldest_run = min(alerts.scheduler.runs.in_flight.get(job.name, ()), default=0)
     executions = alerts.scheduler.runs[job.name, oldest_run].executions.values() if oldest_run else ()
     for execution in executions:
-        if execution.state is State.RUNNING and execution.started:
+        if execution.state is ExecutionState.RUNNING and execution.started:
             took = format_whole_seconds(alerts.scheduler.now - execution.started)
             return _record_skip(alerts, state, job, result, f"a run has been going on for {took} on {execution.node}")
     return _record_skip(alerts, state, job, result, result.error)

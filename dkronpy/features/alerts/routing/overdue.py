@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import last_finished_execution
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.counters import DURATION_SAMPLE_SIZE
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -42,7 +42,11 @@ def record_overdue_runs(alerts: AlertState, step: Step, now: TimeNs) -> None:
     for run in _unfinished_runs(scheduler):
         for execution in run.executions.values():
             job = None if execution.state.is_final else scheduler.job_of(execution)
-            if job is None or is_shadow_job(scheduler, job.name) or (paused and execution.state is not State.RUNNING):
+            if (
+                job is None
+                or is_shadow_job(scheduler, job.name)
+                or (paused and execution.state is not ExecutionState.RUNNING)
+            ):
                 continue
             state = scheduler.state(job.name)
             overdue = _find_problem(alerts, job, execution, now)
@@ -101,7 +105,7 @@ def _unfinished_runs(scheduler: SchedulerState) -> Iterator[Run]:
 
 def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeNs) -> tuple[OutageKind, str] | None:
     """Return the problem of an unfinished execution with a description, or None if it is not overdue."""
-    if execution.state is State.RUNNING and execution.started is not None:
+    if execution.state is ExecutionState.RUNNING and execution.started is not None:
         if not _is_too_long(alerts.scheduler, job, execution.group, execution.started, now):
             return None
         usual = f"expected are at most {format_duration(job.expected)}"

@@ -13,7 +13,7 @@ import msgspec
 from dkronpy.api.base.access import PerVisibility, Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 from dkronpy.storage.catalog.mirror import RecordChange
 from dkronpy.storage.history.contract import ExecutionQuery
@@ -27,7 +27,9 @@ MAX_PROBLEM_JOBS: Final = 200
 _MAX_READ_EXECUTIONS: Final = 10_000
 """The most executions that are read from the history. More would hardly change the result."""
 _PAGE_EXECUTIONS: Final = 1000
-PROBLEM_STATES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
+PROBLEM_STATES: Final = frozenset(
+    {ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.KILLED, ExecutionState.LOST, ExecutionState.MISSED}
+)
 
 
 class MinuteTally(msgspec.Struct, gc=False):
@@ -181,15 +183,15 @@ class LastDayCounter(ContextUser):
         if minute is None or execution.reason == Reason.SHADOW:
             return
         match execution.state:
-            case State.SUCCESS:
+            case ExecutionState.SUCCESS:
                 minute.success += 1
-            case state if state is State.MISSED or execution.counts_as_missed:
+            case state if state is ExecutionState.MISSED or execution.counts_as_missed:
                 minute.missed += execution.count
-            case State.SKIPPED:
+            case ExecutionState.SKIPPED:
                 minute.skipped += execution.count
             case _:
                 minute.failed += 1
-                minute.killed += execution.state is State.KILLED
+                minute.killed += execution.state is ExecutionState.KILLED
         if deleted_until is not None and is_deleted_until(execution, deleted_until):
             return
         if execution.state in PROBLEM_STATES or execution.counts_as_missed:

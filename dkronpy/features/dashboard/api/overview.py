@@ -20,7 +20,7 @@ from dkronpy.api.jobs.schedules import NextFires
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import MemberStatus
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.counters import usual_duration
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND
@@ -261,7 +261,9 @@ class OverviewRoutes(ContextResource, tag="cluster"):
                 drained=sum(member.is_alive and member.name in self._mirror.drains for member in members),
             ),
             jobs=self._count_jobs(visibility),
-            in_flight=InFlightCountsSchema(states[State.RUNNING], states[State.DISPATCHED], states[State.QUEUED]),
+            in_flight=InFlightCountsSchema(
+                states[ExecutionState.RUNNING], states[ExecutionState.DISPATCHED], states[ExecutionState.QUEUED]
+            ),
             outages=outages,
             silences=describe_silences(self._silences, scope, now),
             runs=[summarize_run(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],

@@ -26,7 +26,7 @@ from dkronpy.api.runs.executions import read_last_lines
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN, Run
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, TimeNs
@@ -47,10 +47,12 @@ log = logging.getLogger(__name__)
 MAX_LISTED_JOBS: Final = 50
 _MAX_READ_FAILURES: Final = 2000
 _PAGE_SUCCESSES: Final = 1000
-_FAILED_STATES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.LOST, State.MISSED})
+_FAILED_STATES: Final = frozenset(
+    {ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.LOST, ExecutionState.MISSED}
+)
 _MAX_RETRY_CHECKS: Final = 5
 """How many of a job's failed executions are looked at to find one that was not retried."""
-_UNSUCCESSFUL_STATES: Final = frozenset(State) - {State.SUCCESS}
+_UNSUCCESSFUL_STATES: Final = frozenset(ExecutionState) - {ExecutionState.SUCCESS}
 _MAX_NOTE_CHARS: Final = 200
 _MARKDOWN_PATTERN: Final = re.compile(r"^(?:[>*+-]\s+)+|\*\*|`|\[([^][]*)\]\([^()]*\)")
 """Markdown's marks for lists, quotes, bold text, code and links. The group is the text of a link."""
@@ -208,7 +210,7 @@ class PeriodFailures(ContextUser):
         outage = state_of(self._mirror, run.job).outage
         if outage is not None and outage.ended and outage.group <= run.group <= outage.last:
             return outage.ended
-        later = ExecutionQuery(job=run.job, states=frozenset({State.SUCCESS}), since=run.group + 1)
+        later = ExecutionQuery(job=run.job, states=frozenset({ExecutionState.SUCCESS}), since=run.group + 1)
         newest, _ = await self._executions.page(later, limit=1)
         if not newest:
             return None

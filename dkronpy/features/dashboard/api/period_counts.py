@@ -16,7 +16,7 @@ import msgspec
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ContextUser
 from dkronpy.api.base.schemas import Timestamp
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND, DurationNs, TimeNs
 from dkronpy.features.dashboard.api.last_day import LastDayCounters
@@ -24,11 +24,11 @@ from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.history.contract import ExecutionQuery
 
 RESULT_STATES: Final = {
-    "success": frozenset({State.SUCCESS}),
-    "failed": frozenset({State.FAILED, State.TIMED_OUT, State.LOST}),
-    "killed": frozenset({State.KILLED}),
-    "missed": frozenset({State.MISSED}),
-    "skipped": frozenset({State.SKIPPED}),
+    "success": frozenset({ExecutionState.SUCCESS}),
+    "failed": frozenset({ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.LOST}),
+    "killed": frozenset({ExecutionState.KILLED}),
+    "missed": frozenset({ExecutionState.MISSED}),
+    "skipped": frozenset({ExecutionState.SKIPPED}),
 }
 """The states that count as each result."""
 _RAN_STATES: Final = RESULT_STATES["success"] | RESULT_STATES["failed"] | RESULT_STATES["killed"]
@@ -53,7 +53,7 @@ class Period:
         starts = range(self.since - self.since % step, self.until + 1, step)
         return step, [Period(max(start, self.since), min(start + step - 1, self.until)) for start in starts]
 
-    def query(self, states: frozenset[State], jobs: frozenset[str] | None) -> ExecutionQuery:
+    def query(self, states: frozenset[ExecutionState], jobs: frozenset[str] | None) -> ExecutionQuery:
         return ExecutionQuery(states=states, since=self.since, until=self.until, jobs=jobs)
 
 

@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
 from dkronpy.core.planner.timing.backlog import find_undecided_ranges, split_by_definition
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.compare import merging
@@ -39,7 +39,7 @@ MAX_FIRES_PER_BATCH: Final = 1000
 _EXECUTIONS_PER_PAGE: Final = 1000
 _MAX_GROUP_OFFSET_NS: Final = 1000
 """The history is searched by a run's `group` number, which can be this much greater than the run's fire time."""
-_NOT_RUN_STATES: Final = frozenset({State.SKIPPED, State.MISSED})
+_NOT_RUN_STATES: Final = frozenset({ExecutionState.SKIPPED, ExecutionState.MISSED})
 
 
 class _RecordUpdate(NamedTuple):
@@ -234,7 +234,9 @@ class ComparisonStore(Writer):
         for execution in sorted(executions, key=lambda execution: execution.attempt):
             if execution.trigger is Trigger.SCHEDULE and execution.fire in fires and execution.fire not in in_store:
                 last[execution.fire, execution.node] = execution
-        ended = [e for e in last.values() if e.state.is_final and e.state.may_have_run and e.state is not State.LOST]
+        ended = [
+            e for e in last.values() if e.state.is_final and e.state.may_have_run and e.state is not ExecutionState.LOST
+        ]
         outputs = await self._history.read_tails([e.key for e in ended], tail=4 * OUTPUT_TAIL_CHARS) if ended else {}
         results: dict[int, list[OldRun]] = {fire: [] for fire, _ in last}
         for e in ended:
@@ -245,7 +247,7 @@ class ComparisonStore(Writer):
 
 
 def _may_be_missed(execution: Execution) -> bool:
-    unstarted = execution.is_waiting or (execution.state is State.DISPATCHED and execution.attempt == 1)
+    unstarted = execution.is_waiting or (execution.state is ExecutionState.DISPATCHED and execution.attempt == 1)
     return unstarted and execution.trigger is Trigger.SCHEDULE
 
 

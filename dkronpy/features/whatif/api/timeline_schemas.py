@@ -10,7 +10,7 @@ from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.schemas import Timestamp, one_of, seconds_or_null, time_or_null
 from dkronpy.core.model.job import Concurrency
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.whatif.timeline.bars import Bar
@@ -29,7 +29,7 @@ class TimelineBarSchema(msgspec.Struct, frozen=True, gc=False, rename={"start": 
 
     start: Timestamp
     to: Timestamp
-    state: Annotated[str, one_of(*State, COMING_STATE, POSSIBLE_STATE)]
+    state: Annotated[str, one_of(*ExecutionState, COMING_STATE, POSSIBLE_STATE)]
     """`coming`: a fire that is not due yet. `possible`: the same, but it may get another node or group. A run on
     several nodes has the worst of their states. `missed` includes fires that were skipped for lack of a node."""
     count: int

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.counters import usual_duration
 from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.planner.timing.exclusions import Exclusions
@@ -34,8 +34,8 @@ MAX_FORECAST_STEPS: Final = 60_000
 """A step places one fire, or one burst of close fires, on one track."""
 MAX_FORECAST_STEPS_PER_JOB: Final = 10_000
 _STATES_WORST_FIRST: Final = (
-    State.RUNNING, State.DISPATCHED, State.FAILED, State.TIMED_OUT, State.LOST, State.KILLED, State.MISSED,
-    State.QUEUED, State.SUCCESS, State.SKIPPED,
+    ExecutionState.RUNNING, ExecutionState.DISPATCHED, ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.LOST, ExecutionState.KILLED, ExecutionState.MISSED,
+    ExecutionState.QUEUED, ExecutionState.SUCCESS, ExecutionState.SKIPPED,
 )  # fmt: skip
 
 
@@ -70,7 +70,7 @@ class RunInterval(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def takes_slot(self) -> bool:
-        return self.state not in (POSSIBLE_STATE, State.QUEUED, State.SKIPPED, State.MISSED)
+        return self.state not in (POSSIBLE_STATE, ExecutionState.QUEUED, ExecutionState.SKIPPED, ExecutionState.MISSED)
 
 
 class FireForecast(NamedTuple):
@@ -203,11 +203,11 @@ class TimelineBuilder:
     def _to_interval(self, run: Execution) -> RunInterval:
         due = run.fire or run.group
         if not run.state.may_have_run:
-            state = State.MISSED if run.counts_as_missed else run.state
+            state = ExecutionState.MISSED if run.counts_as_missed else run.state
             return RunInterval(due, max(run.last, due), run.job, state, run.count, run)
         start = run.started or min(run.decided or due, self.now)
         if run.state.is_final:
             end = run.finished or start
         else:
-            end = max(self.now, start + self.expected_duration(run.job) if run.state is State.RUNNING else 0)
+            end = max(self.now, start + self.expected_duration(run.job) if run.state is ExecutionState.RUNNING else 0)
         return RunInterval(start, max(start, end), run.job, run.state, 1, run)

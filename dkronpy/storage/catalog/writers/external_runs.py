@@ -18,7 +18,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.requests import ExternalRunSpec
 from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_common_cause
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk, Reason, Trigger
 from dkronpy.core.model.runs.external_runs import HostReport, PingKey, RunPing
 from dkronpy.core.planner.external_runs import early_start_allowance, result_from_report
 from dkronpy.core.planner.results import MAX_ERROR_CHARS, with_result
@@ -164,7 +164,7 @@ class ExternalRunWriter(Writer):
 
     async def _replace_lost(self, execution: Execution, report: HostReport) -> ExecutionKey:
         """Let a late result replace the state `lost`."""
-        if execution.state is State.LOST and report.finished is not None:
+        if execution.state is ExecutionState.LOST and report.finished is not None:
             await self._history.write([with_result(execution, result_from_report(execution.key, report))], [])
             self._feed.notify(execution.key)
         return execution.key
@@ -186,7 +186,7 @@ class ExternalRunWriter(Writer):
         except HistoryError:
             return 0  # the run is recorded all the same, and the fire stays missed
         newest = next((e for e in page.executions if e.trigger is Trigger.SCHEDULE), None)
-        if newest is None or newest.state is not State.MISSED or newest.reason != Reason.NO_REPORT:
+        if newest is None or newest.state is not ExecutionState.MISSED or newest.reason != Reason.NO_REPORT:
             return 0
         return newest.group if newest.count == 1 else 0  # a merged record stands for several fires
 

@@ -18,7 +18,7 @@ from pymongo.asynchronous.database import AsyncDatabase
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
@@ -146,7 +146,7 @@ class MongoTables(Tables):
             *await self._find_executions({"job": job, "grp": {"$gt": group}}, oldest_first, 1),
         ]
 
-    async def previous(self, job: str, state: State, group: int) -> Execution | None:
+    async def previous(self, job: str, state: ExecutionState, group: int) -> Execution | None:
         conditions = {"job": job, "state": state.value, "grp": {"$lt": group}}
         return next(iter(await self._find_executions(conditions, [("grp", -1)], 1)), None)
 
@@ -220,11 +220,13 @@ class MongoTables(Tables):
         documents = await self._day.find({"_id": {"$gte": first, "$lte": last}}, ["success", "failed"]).to_list()
         return [DayCount(document["_id"], document["success"], document["failed"]) for document in documents]
 
-    async def count_ended(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
+    async def count_ended(
+        self, jobs: frozenset[str], since: TimeNs, until: TimeNs
+    ) -> list[tuple[TimeNs, ExecutionState, int]]:
         ended = {"$gte": since, "$lte": until}
         conditions = {"job": {"$in": list(jobs)}, "state": _any_of(ENDED_STATES), "ended": ended}
         cursor = self._execution.find(conditions, {"ended": 1, "state": 1, "_id": 0})
-        return [(document["ended"], State(document["state"]), 1) async for document in cursor]
+        return [(document["ended"], ExecutionState(document["state"]), 1) async for document in cursor]
 
     async def merge_limits(self, jobs: Collection[str]) -> dict[str, int]:
         documents = await self._job.find({"_id": {"$in": list(jobs)}}, ["folded"]).to_list()
@@ -333,9 +335,9 @@ def execution_document(execution: Execution) -> Document:
     return document
 
 
-def _precedence(state: State) -> int:
+def _precedence(state: ExecutionState) -> int:
     """Rank a state. A record only replaces a record whose state has the same or a lower rank."""
-    if state is State.LOST:
+    if state is ExecutionState.LOST:
         return 1
     return 2 if state.is_final else 0
 
@@ -369,7 +371,7 @@ def _page_filters(query: ExecutionQuery, after: PagePosition | None) -> Iterator
     since, until = group_bounds(query)
     base: Document = {}
     if query.states is not None or query.job is None or query.node is not None:
-        base["state"] = _any_of(State if query.states is None else query.states)
+        base["state"] = _any_of(ExecutionState if query.states is None else query.states)
     job: Document = {} if query.job is None else {"$eq": query.job}
     if query.jobs is not None:
         job["$in"] = list(query.jobs)

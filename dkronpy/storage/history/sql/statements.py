@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Final
 import msgspec
 
 from dkronpy.core.model.auth.audit import AuditAction, AuditEvent
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import AuditEventWithId, AuditLog, AuditQuery, ExecutionQuery, PagePosition
 from dkronpy.storage.history.rules import ENDED_STATES, group_bounds, split_by_job
 from dkronpy.storage.history.text import Needle
@@ -207,7 +207,7 @@ def count_statement(sql: SqlConnection, query: ExecutionQuery) -> Statement:
         conditions.append("grp BETWEEN :since AND :until")
         parameters["since"], parameters["until"] = group_bounds(query)
     if states is None and (ranged or query.jobs is not None):
-        states = frozenset(State)  # in the index, the state comes before the group
+        states = frozenset(ExecutionState)  # in the index, the state comes before the group
     if states is not None:
         conditions.append(in_states(states))
     if not conditions:
@@ -232,7 +232,7 @@ def _name_conditions(sql: SqlConnection, query: ExecutionQuery, number: int = 0)
     return conditions, parameters
 
 
-def in_states(states: Collection[State]) -> str:
+def in_states(states: Collection[ExecutionState]) -> str:
     return "state IN (" + ", ".join(f"'{state}'" for state in sorted(states)) + ")"
 
 
@@ -264,7 +264,7 @@ def _range_statement(
         hint = "" if index is None else sql.hint(index)
         if index is None and part.states is not None:
             common_conditions.append(in_states(part.states))
-        for state in sorted(part.states or State) if index else [None]:
+        for state in sorted(part.states or ExecutionState) if index else [None]:
             conditions = [*common_conditions, *([f"state = '{state}'"] if state else []), range_]
             selects.append(f"SELECT {columns} FROM execution{hint} WHERE {' AND '.join(conditions)}")
     if len(selects) > 1 and not sql.merges_ranges:

@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
@@ -212,7 +212,7 @@ class SqlTables(Tables):
             neighbours += [_decode(row[0]) for row in await self._sql.fetch(statement, job=job, grp=group)]
         return neighbours
 
-    async def previous(self, job: str, state: State, group: int) -> Execution | None:
+    async def previous(self, job: str, state: ExecutionState, group: int) -> Execution | None:
         select = f"SELECT record FROM execution{self._sql.hint('by_job_state')} WHERE job = :job AND state = '{state}'"
         rows = await self._sql.fetch(f"{select} AND grp < :grp ORDER BY grp DESC LIMIT 1", job=job, grp=group)
         return _decode(rows[0][0]) if rows else None
@@ -267,13 +267,15 @@ class SqlTables(Tables):
         rows = await self._sql.fetch(statement, first=first, last=last)
         return [DayCount(column_text(date), success, failed) for date, success, failed in rows]
 
-    async def count_ended(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
+    async def count_ended(
+        self, jobs: frozenset[str], since: TimeNs, until: TimeNs
+    ) -> list[tuple[TimeNs, ExecutionState, int]]:
         in_jobs, names = self._sql.one_of("job", jobs)
         select = f"SELECT min(ended), state, count(*) FROM execution{self._sql.hint('by_age')}"
         conditions = f"{in_jobs} AND {in_states(ENDED_STATES)} AND ended BETWEEN :since AND :until"
         statement = f"{select} WHERE {conditions} GROUP BY ended - ended % {DAY}, state"
         rows = await self._sql.fetch(statement, **names, since=since, until=until)
-        return [(time, State(column_text(state)), number) for time, state, number in rows]
+        return [(time, ExecutionState(column_text(state)), number) for time, state, number in rows]
 
     async def merge_limits(self, jobs: Collection[str]) -> dict[str, int]:
         rows = await self._look_up("job.job, folded", "job", {"job": str}, [(job,) for job in jobs])

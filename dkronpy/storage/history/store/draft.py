@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.output import OutputSegments
@@ -35,7 +35,7 @@ class CommitDraft:
         self.operations: dict[str, Operation] = {}
         self.size = 0
         """The size of the keys and values in bytes, without what the writer adds."""
-        self.totals: dict[State, int] = {}
+        self.totals: dict[ExecutionState, int] = {}
         """The change in the number of records, by state."""
         self.days: dict[str, DayRecord] = {}
         """The change of the daily counters, by date."""

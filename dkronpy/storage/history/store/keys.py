@@ -15,7 +15,7 @@ from urllib.parse import quote
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history import rules
 from dkronpy.storage.history.contract import RetentionPolicy
@@ -29,7 +29,7 @@ encode_output: Final = msgspec.msgpack.Encoder().encode
 decode_output: Final = msgspec.msgpack.Decoder(list[tuple[int, bytes]]).decode
 
 encode_counter: Final = msgspec.json.Encoder().encode
-decode_totals: Final = msgspec.json.Decoder(dict[State, int]).decode
+decode_totals: Final = msgspec.json.Decoder(dict[ExecutionState, int]).decode
 
 
 class DayRecord(msgspec.Struct, frozen=True, gc=False):
@@ -103,7 +103,7 @@ class HistoryKeys:
     def output(self, key: ExecutionKey) -> str:
         return f"{self._outputs}{key[0]}/{job_sort_key(*key[1:])}"
 
-    def state_index_prefix(self, state: State, node: str | None) -> str:
+    def state_index_prefix(self, state: ExecutionState, node: str | None) -> str:
         """Return the prefix of the index of the executions in `state`, on `node` or on any node."""
         return f"{self._states}{state}/" if node is None else f"{self._nodes}{node}/{state}/"
 

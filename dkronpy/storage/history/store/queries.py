@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, ExecutionSlice, PagePosition
 from dkronpy.storage.history.output import OutputSegments
 from dkronpy.storage.history.rules import (
@@ -79,7 +79,7 @@ class StoreHistoryReader:
         if parts[0].job is not None:
             return sum(await asyncio.gather(*(self._count_of_job(part) for part in parts)))
         if msgspec.structs.replace(query, states=None) == _UNFILTERED_QUERY:
-            states = State if query.states is None else query.states
+            states = ExecutionState if query.states is None else query.states
             entry = await self._store.get(self._keys.totals)
             totals = decode_totals(entry.value) if entry else {}
             return sum(totals.get(state, 0) for state in states)
@@ -88,7 +88,7 @@ class StoreHistoryReader:
 
     def _open_indexes(self, query: ExecutionQuery, page_size: int, after: PagePosition | None) -> list[_IndexReader]:
         """Return a reader for the index of each state that the query allows."""
-        states = State if query.states is None else query.states
+        states = ExecutionState if query.states is None else query.states
         prefixes = [self._keys.state_index_prefix(state, query.node) for state in states]
         return [_IndexReader(self._store, prefix, query, page_size, after) for prefix in prefixes]
 
@@ -110,7 +110,7 @@ class StoreHistoryReader:
     async def daily_counts_of_jobs(self, jobs: frozenset[str], dates: Sequence[str]) -> list[DayCount]:
         """Count the runs of these jobs that ended on consecutive days."""
         since, until = time_range_of_days(dates)
-        ends: list[tuple[int, State, int]] = []
+        ends: list[tuple[int, ExecutionState, int]] = []
         for job in jobs:
             query = ExecutionQuery(job=job, states=frozenset(ENDED_STATES))
             async for execution in self._scan(query, _MAX_PAGE_ENTRIES, None):

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.storage.history.output import REPLACEMENT_SHIFT_BYTES, OutputSegments, end_offset, with_chunk
 from dkronpy.storage.history.rules import should_keep_stored
 from dkronpy.storage.history.store.draft import CommitDraft, guard_against_empty_store
@@ -45,7 +45,7 @@ class StoreHistoryWriter:
         self._keys = keys
         self._output_limit = output_limit
         self._fencing_revision = 0
-        self._totals: Counter[State] = Counter()
+        self._totals: Counter[ExecutionState] = Counter()
         self._merge_limits: dict[str, int] = {}
         self._days: dict[str, DayRecord] = {}
         self._outputs: dict[ExecutionKey, OutputSegments] = {}

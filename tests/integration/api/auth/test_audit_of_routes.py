@@ -14,7 +14,7 @@ from dkronpy.cluster.replication.data_directory import EtcdMember, Membership
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, job, recorded
@@ -142,7 +142,7 @@ async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:
         node.cluster.others = [Member("a1", "192.0.2.1", 8946, {"rpc_addr": "192.0.2.1:6868"})]
         node.cluster.membership = Membership(seats=(EtcdMember(1, "gone", ""),))
         await node.write(Put(node.keys.cursor(), encode(Cursor(2 * NOW))))
-        running = Execution("a", NOW, 1, NODE, State.RUNNING, decided=NOW)
+        running = Execution("a", NOW, 1, NODE, ExecutionState.RUNNING, decided=NOW)
         known = {"flying": running.id}
         for operation, method, path, body, told in STEPS:
             node.now += SECOND

@@ -11,7 +11,7 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.core.model.outage import Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
 from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
 from dkronpy.features.dashboard.api import period
@@ -59,12 +59,14 @@ async def mine(shared: SignedIn) -> Person:
     return await shared.token("ann", "a-team")
 
 
-def run(job: str, ago: int, state: State = State.SUCCESS, **fields: Any) -> Execution:
+def run(job: str, ago: int, state: ExecutionState = ExecutionState.SUCCESS, **fields: Any) -> Execution:
     """Return a run that was due this many minutes ago."""
     due = NOW - ago * MINUTE
     if not state.may_have_run:
         return Execution(job, due, 0, "", state, Reason.OVERLAP, fire=due, decided=due)
-    ends = {"finished": due + 2 * SECOND, "exit_code": int(state is not State.SUCCESS)} if state.is_final else {}
+    ends = (
+        {"finished": due + 2 * SECOND, "exit_code": int(state is not ExecutionState.SUCCESS)} if state.is_final else {}
+    )
     ends |= (
         {"output_size": 7 + len(job) + len(SECRET), "output_sha256": "5e", "return_data": '{"key":1}'} if ends else {}
     )
@@ -75,12 +77,21 @@ async def fill(node: ApiNode, api: TestClient, jobs: tuple[str, ...]) -> None:
     for name in jobs:
         await create(api, name, schedule=f"@every {len(name)}m", tags={"team": "x"}, owner_email="o@example.com")
         text = SECRET if name in THEIRS else "what a wrote"
-        for ago, state in enumerate((State.SUCCESS, State.FAILED, State.LOST, State.SUCCESS, State.KILLED), 3):
+        for ago, state in enumerate(
+            (
+                ExecutionState.SUCCESS,
+                ExecutionState.FAILED,
+                ExecutionState.LOST,
+                ExecutionState.SUCCESS,
+                ExecutionState.KILLED,
+            ),
+            3,
+        ):
             await node.finish(run(name, 10 * ago, state), f"line 1\n{text}".encode())
         await node.finish(run(name, 100, reported=f"pid {name}"), text.encode())
-        await node.finish(run(name, 20, State.SKIPPED))
-        await node.finish(run(name, 15, State.MISSED))
-        await node.fly(run(name, 2, State.RUNNING))
+        await node.finish(run(name, 20, ExecutionState.SKIPPED))
+        await node.finish(run(name, 15, ExecutionState.MISSED))
+        await node.fly(run(name, 2, ExecutionState.RUNNING))
     failing = [name for name in jobs if name.endswith(("-1", "-secret"))]
     subjects = [
         NotificationSubject(name, Outage(OutageKind.FAILED, NOW - MINUTE, NOW, last=NOW - 25 * MINUTE, detail=name))

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
 from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
@@ -87,7 +87,9 @@ async def filled(node: ApiNode, signed_in: SignedIn) -> SignedIn:
     assert (await api.post("/v1/jobs/a-quokka/run", json={"at": format_rfc3339(NOW + SECOND), **request})).status == 200
     await change_hidden_things(node)
     for name, output in (("a-quokka", b"wombat\n"), ("b-seen", b"seen\n")):
-        run = Execution(name, FAILED_RUN, 1, NODE, State.FAILED, exit_code=1, fire=FAILED_RUN, decided=FAILED_RUN)
+        run = Execution(
+            name, FAILED_RUN, 1, NODE, ExecutionState.FAILED, exit_code=1, fire=FAILED_RUN, decided=FAILED_RUN
+        )
         await node.finish(ended(run, len(output)), output)
     return signed_in
 
@@ -105,9 +107,13 @@ def ended(run: Execution, size: int) -> Execution:
 
 async def change_hidden_things(node: ApiNode) -> None:
     """Let a run hold a place, another one wait, and the job be in an outage of which people were told."""
-    running = Execution("a-quokka", NOW, 1, NODE, State.RUNNING, decided=NOW, started=NOW, concurrency_group="shared")
+    running = Execution(
+        "a-quokka", NOW, 1, NODE, ExecutionState.RUNNING, decided=NOW, started=NOW, concurrency_group="shared"
+    )
     await node.fly(replace(running, env={"X": "dunnart"}))
-    await node.fly(Execution("a-quokka", NOW + 1, state=State.QUEUED, reason=Reason.GROUP_FULL, decided=NOW + 1))
+    await node.fly(
+        Execution("a-quokka", NOW + 1, state=ExecutionState.QUEUED, reason=Reason.GROUP_FULL, decided=NOW + 1)
+    )
     outage = Outage(OutageKind.FAILED, since=NOW, due=NOW, detail="potoroo")
     await node.state("a-quokka", outage=outage)
     fires = (NOW - 3600 * SECOND,)

@@ -11,7 +11,7 @@ import pytest
 
 from dkronpy.api.base.access import CALLER, ApiCaller, VisibilityCache
 from dkronpy.core.model.auth.roles import Access, Role, RoleLevel
-from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason
 from tests.integration.api.conftest import NOW, create, events, problem
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.agents.signed_in import Person, SignedIn
@@ -106,9 +106,9 @@ async def test_groups_and_nodes(node: ApiNode, admin: Person, ben: Person) -> No
     await create(admin, "a-one", concurrency_groups=["db", "secret"])
     await create(admin, "b-one", concurrency_groups=["db"])
     for name in ("a-one", "b-one"):
-        run = Execution(name, NOW, 1, NODE, State.RUNNING, decided=NOW, started=NOW, concurrency_group="db")
+        run = Execution(name, NOW, 1, NODE, ExecutionState.RUNNING, decided=NOW, started=NOW, concurrency_group="db")
         await node.fly(run)
-        await node.fly(Execution(name, NOW + 1, state=State.QUEUED, reason=Reason.GROUP_FULL, decided=NOW + 1))
+        await node.fly(Execution(name, NOW + 1, state=ExecutionState.QUEUED, reason=Reason.GROUP_FULL, decided=NOW + 1))
     (db,) = await get(ben, "/v1/groups")
     assert db == await get(ben, "/v1/groups/db")
     assert ([use["job"] for use in db["running"]], db["running_count"]) == (["b-one"], 2)
@@ -163,7 +163,7 @@ async def test_events_about_runs(node: ApiNode, ben: Person, signed_in: SignedIn
         seen, everything = events(limited), events(whole)
         assert (await anext(seen))[0] == (await anext(everything))[0] == "ready"
         for name in ("a-one", "b-one"):
-            await node.fly(Execution(name, NOW, 1, NODE, State.SUCCESS, return_data="5"))
+            await node.fly(Execution(name, NOW, 1, NODE, ExecutionState.SUCCESS, return_data="5"))
         _, data, _ = await anext(seen)
         assert (data["job_name"], data["return_data"]) == ("b-one", None)
         assert [(await anext(everything))[1]["return_data"] for _ in range(2)] == [5, 5]

@@ -12,7 +12,7 @@ from yarl import URL
 
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Epoch
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, create, events, job, problem
@@ -188,7 +188,7 @@ async def test_a_failing_store(node: ApiNode, api: TestClient) -> None:
         ("POST", "/v1/pause", None),
         ("POST", "/v1/restore", [job("job2")]),
     )
-    await node.fly(Execution("job1", NOW, 1, NODE, State.RUNNING))
+    await node.fly(Execution("job1", NOW, 1, NODE, ExecutionState.RUNNING))
     for fault, status, says in (
         (Fault.UNAVAILABLE, 503, "nothing was written"),
         (Fault.FULL, 507, "store is full"),
@@ -224,7 +224,7 @@ async def test_events(node: ApiNode, api: TestClient) -> None:
         assert int(id) == node.mirror.revision
         await api.post("/v1/jobs/job1/toggle")
         assert (await anext(stream))[1]["job"]["disabled"]
-        await node.fly(Execution("job1", NOW, 1, NODE, State.RUNNING))
+        await node.fly(Execution("job1", NOW, 1, NODE, ExecutionState.RUNNING))
         event, data, _ = await anext(stream)
         assert (event, data["state"], "output" in data) == ("execution", "running", False)
         await node.state("job1", success_count=1)

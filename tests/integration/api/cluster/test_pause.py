@@ -8,7 +8,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.api.cluster import pause
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, MINUTE
 from dkronpy.storage.history.contract import HistoryError
@@ -52,7 +52,7 @@ async def test_runs_that_no_schedule_shows(node: ApiNode, api: TestClient) -> No
     await api.post("/v1/pause")
     for name, reason in (("triggered", Reason.PAUSED), ("cancelled", Reason.CANCELLED)):
         await create(api, name, schedule="@manually")
-        await node.finish(Execution(name, SOON, state=State.SKIPPED, reason=reason, fire=SOON, decided=SOON))
+        await node.finish(Execution(name, SOON, state=ExecutionState.SKIPPED, reason=reason, fire=SOON, decided=SOON))
     assert [one["job"] for one in (await unpaused(node, api))["skipped"]] == ["triggered"]
 
 

@@ -9,7 +9,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.records import Cursor, Sweep
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
 from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
 from dkronpy.features.migration.model.migration import Counterpart, Observation, OldRun, OldScheduler
 from dkronpy.features.migration.store.comparisons import ComparisonStore
@@ -33,7 +33,9 @@ async def shadow(api: TestClient, node: ApiNode, name: str = "a", **fields: Any)
 
 
 def skipped(fire: int, name: str = "a") -> Execution:
-    return Execution(name, fire, state=State.SKIPPED, reason=Reason.SHADOW, fire=fire, obstacle=Obstacle(nodes=(NODE,)))
+    return Execution(
+        name, fire, state=ExecutionState.SKIPPED, reason=Reason.SHADOW, fire=fire, obstacle=Obstacle(nodes=(NODE,))
+    )
 
 
 async def decide(node: ApiNode, until: int, *executions: Execution) -> None:
@@ -92,7 +94,7 @@ async def test_only_fires_that_are_decided_and_stored_count(api: TestClient, nod
     assert await node.comparisons.read_observation_starts() == {"a": fires[4] - 1}
 
     await decide(node, end, *map(skipped, fires[4:]))
-    await node.fly(Execution("a", fires[7], state=State.QUEUED, reason=Reason.NO_TARGET, fire=fires[7]))
+    await node.fly(Execution("a", fires[7], state=ExecutionState.QUEUED, reason=Reason.NO_TARGET, fire=fires[7]))
     await node.comparisons.add([seen(fires, end)])
     assert await counts(api) == {"both": 7}
 
@@ -104,7 +106,7 @@ async def test_only_fires_that_are_decided_and_stored_count(api: TestClient, nod
 async def test_merged_and_deleted_records(api: TestClient, node: ApiNode) -> None:
     await shadow(api, node, schedule="* * * * * *")
     fires = [NOW + number * SECOND for number in range(1, 2501)]
-    merged = Execution("a", fires[100], state=State.SKIPPED, reason=Reason.SHADOW, fire=fires[100])
+    merged = Execution("a", fires[100], state=ExecutionState.SKIPPED, reason=Reason.SHADOW, fire=fires[100])
     await decide(node, fires[-1], msgspec.structs.replace(merged, last=fires[-2], count=2399), skipped(fires[-1]))
     runs = tuple(OldRun(fire, NODE) for fire in fires)
     await node.comparisons.add([Observation("a", NOW, fires[-1], runs, NODE)])
@@ -227,7 +229,9 @@ async def test_roles_see_their_jobs_and_only_the_output_that_they_may(signed_in:
         await signed_in.job(name, schedule="* * * * *")
         await node.state(name, adopted=NOW)
         await node.moves.set_counterpart(name, CRON, by="anna")
-    await node.finish(Execution("a", FIRST, 1, NODE, State.FAILED, fire=FIRST, exit_code=3, output_size=4), b"mine")
+    await node.finish(
+        Execution("a", FIRST, 1, NODE, ExecutionState.FAILED, fire=FIRST, exit_code=3, output_size=4), b"mine"
+    )
     await decide(node, end)
     old = OldRun(FIRST, NODE, finished=FIRST + 1, exit_code=0, output="theirs")
     await node.comparisons.add([Observation("a", NOW, end, (old,), NODE)])
@@ -258,7 +262,9 @@ async def taken(api: TestClient, node: ApiNode) -> None:
 async def runs_twice(node: ApiNode, fires: int, there: list[int], **fields: Any) -> bool:
     """Look at the old scheduler after so many fires here, of which it has also run those numbered `there`."""
     times, end = minutes(fires), FIRST + fires * MINUTE - 1
-    await decide(node, end, *(Execution("a", at, attempt=1, node=NODE, state=State.SUCCESS, fire=at) for at in times))
+    await decide(
+        node, end, *(Execution("a", at, attempt=1, node=NODE, state=ExecutionState.SUCCESS, fire=at) for at in times)
+    )
     await node.comparisons.add([seen([times[number] for number in there], end, **fields)])
     return node.comparisons.jobs_running_twice() == ["a"]
 

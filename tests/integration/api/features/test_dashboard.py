@@ -11,7 +11,7 @@ from aiohttp.test_utils import TestClient
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, Drain
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
 from dkronpy.features.alerts.model.notification import Alarm, Notification
 from dkronpy.storage.catalog.keys import encode
@@ -23,7 +23,9 @@ from tests.support.agents.api_node import NODE, SEEN, ApiNode
 MINUTE = 60 * SECOND
 
 
-def run(name: str, ago: int, state: State = State.SUCCESS, late: int = 0, node: str = NODE) -> Execution:
+def run(
+    name: str, ago: int, state: ExecutionState = ExecutionState.SUCCESS, late: int = 0, node: str = NODE
+) -> Execution:
     """Return a run that was due this many ns ago, started `late` ns late and took a second."""
     due = NOW - ago
     if not state.may_have_run:
@@ -54,7 +56,7 @@ async def test_overview_counts_runs_of_the_past_day_and_current_ones(node: ApiNo
     await create(api, "off", disabled=True)
     await node.history.write(
         [
-            run("job1", NOW - began + 10 * MINUTE, State.FAILED, late=3 * SECOND),
+            run("job1", NOW - began + 10 * MINUTE, ExecutionState.FAILED, late=3 * SECOND),
             run("job1", NOW - began + 48 * 60 * MINUTE),
         ],
         [],
@@ -76,18 +78,18 @@ async def test_overview_counts_runs_of_the_past_day_and_current_ones(node: ApiNo
     assert minutes["failed"][49:51] in ([1, 0], [0, 1])
     assert 3.0 in minutes["late"][49:51]
 
-    flying = run("job1", NOW - began + SECOND, State.RUNNING)
+    flying = run("job1", NOW - began + SECOND, ExecutionState.RUNNING)
     await node.fly(flying)
-    await node.fly(run("off", NOW - began + 2 * SECOND, State.SKIPPED))
+    await node.fly(run("off", NOW - began + 2 * SECOND, ExecutionState.SKIPPED))
     second = await (await api.get("/v1/overview")).json()
     assert second["in_flight"] == {"running": 1, "dispatched": 0, "queued": 0}
     assert [(found["state"], found["usual_seconds"]) for found in second["runs"]] == [("running", None)]
     await node.state("job1", durations=(7 * SECOND,) * 5)
     assert second["day"]["skipped"] == 0, "fires skipped before this server started are not counted"
     node.now = began + 2 * MINUTE
-    await node.fly(run("job1", NOW - began - MINUTE, State.RUNNING))
-    await node.fly(run("job1", NOW - began - MINUTE, State.LOST))
-    await node.fly(run("off", NOW - began - MINUTE, State.MISSED))
+    await node.fly(run("job1", NOW - began - MINUTE, ExecutionState.RUNNING))
+    await node.fly(run("job1", NOW - began - MINUTE, ExecutionState.LOST))
+    await node.fly(run("off", NOW - began - MINUTE, ExecutionState.MISSED))
     third = await (await api.get("/v1/overview")).json()
     assert {found["usual_seconds"] for found in third["runs"]} == {7.0}
     assert third["day"] == {"success": 0, "failed": 2, "killed": 0, "skipped": 0, "missed": 1}
@@ -120,8 +122,10 @@ async def away(*_: object, **__: object) -> None:
 async def test_recent_runs_of_some_jobs(node: ApiNode, api: TestClient) -> None:
     await create(api)
     for number in range(1, 5):
-        await node.history.write([run("job1", number * MINUTE, State.FAILED if number == 2 else State.SUCCESS)], [])
-    await node.fly(run("job1", SECOND, State.RUNNING))
+        await node.history.write(
+            [run("job1", number * MINUTE, ExecutionState.FAILED if number == 2 else ExecutionState.SUCCESS)], []
+        )
+    await node.fly(run("job1", SECOND, ExecutionState.RUNNING))
     found = await (await api.get("/v1/recent?job=job1&job=none&limit=3")).json()
     assert [tick["state"] for tick in found["job1"]] == ["running", "success", "failed"]
     assert [tick["seconds"] for tick in found["job1"]] == [None, 1.0, 1.0]
@@ -153,8 +157,8 @@ async def test_nodes_and_their_matching_jobs(node: ApiNode, api: TestClient) -> 
     await create(api, "gpus", tags={"gpu": "yes:1"})
     gpu = Member("gpu1", "127.0.0.2", 8946, {"gpu": "yes", "version": "9"})
     node.cluster.others = [gpu, Member("gone", "127.0.0.3", 8946, {"gpu": "yes"}, MemberStatus.FAILED)]
-    await node.fly(run("gpus", SECOND, State.RUNNING, node="gpu1"))
-    await node.fly(run("anywhere", SECOND, State.DISPATCHED, node="gpu1"))
+    await node.fly(run("gpus", SECOND, ExecutionState.RUNNING, node="gpu1"))
+    await node.fly(run("anywhere", SECOND, ExecutionState.DISPATCHED, node="gpu1"))
     found = {one["name"]: one for one in await (await api.get("/v1/nodes")).json()}
     assert list(found) == ["gone", "gpu1", NODE]
     assert (found["gpu1"]["running"], found["gpu1"]["ordered"], found["gpu1"]["version"]) == (1, 1, "9")
@@ -176,9 +180,9 @@ async def test_events_can_be_filtered_by_name_and_job(node: ApiNode, api: TestCl
     async with api.get("/v1/events?only=execution&job=seen") as response:
         stream = events(response)
         assert (await anext(stream))[0] == "ready"
-        await node.fly(run("unseen", SECOND, State.RUNNING))
+        await node.fly(run("unseen", SECOND, ExecutionState.RUNNING))
         await node.state("seen", success_count=3)
-        await node.fly(run("seen", SECOND, State.RUNNING))
+        await node.fly(run("seen", SECOND, ExecutionState.RUNNING))
         name, data, _ = await anext(stream)
         assert (name, data["job_name"]) == ("execution", "seen")
     await problem(await api.get("/v1/events?only=nothing"), 400, "only")
@@ -231,7 +235,7 @@ async def test_overview_events_are_sent_first_and_on_changes(node: ApiNode, api:
             assert (await anext(reader))[0] == "ready"
             name, data, _ = await anext(reader)
             assert (name, data["node"]) == ("overview", NODE)
-        await node.fly(run("job1", SECOND, State.RUNNING))
+        await node.fly(run("job1", SECOND, ExecutionState.RUNNING))
         while not data["runs"]:
             name, data, _ = await anext(stream)
         assert data["runs"][0]["job_name"] == "job1"

@@ -10,7 +10,7 @@ from aiohttp.test_utils import TestClient
 from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Epoch
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.features.drill.model import SETTLE_TIMEOUT_NS, DrillFault, DrillServerStatus, FaultInjection
 from dkronpy.features.reports.receivers import end_report_receivers
 from dkronpy.storage.catalog.keys import encode
@@ -47,7 +47,9 @@ async def result(api: TestClient) -> Any:
 async def probed(node: ApiNode) -> None:
     for fire in FIRES:
         await node.finish(
-            Execution(DRILL_JOB_NAME, fire, 1, OTHER.name, State.SUCCESS, fire=fire, started=fire, finished=fire)
+            Execution(
+                DRILL_JOB_NAME, fire, 1, OTHER.name, ExecutionState.SUCCESS, fire=fire, started=fire, finished=fire
+            )
         )
 
 
@@ -143,7 +145,7 @@ async def test_the_result_waits_for_the_server_and_for_every_fire(node: ApiNode,
 async def test_a_server_that_stays_away_fails_the_drill(node: ApiNode, api: TestClient) -> None:
     await node.catalog.controls.drain("node2", by="anna")
     assert (await begin(api))["no_probe"] == "the other servers are drained"
-    await node.finish(Execution("long", 5, 1, NODE, State.LOST, finished=BACK, error="its runner is gone"))
+    await node.finish(Execution("long", 5, 1, NODE, ExecutionState.LOST, finished=BACK, error="its runner is gone"))
     node.now = node.cluster.strikes[0].latest_end
     shown = await result(api)
     assert (shown["passed"], shown["back_seconds"], shown["missed"]) == (False, None, [])

@@ -10,7 +10,7 @@ from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
 from dkronpy.core.model.outage import Flapping, NotificationReason, Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE
 from dkronpy.features.alerts.kinds import NOTIFICATIONS
@@ -46,11 +46,13 @@ class Story:
             assert response.ok, await response.text()
             return await response.json(content_type=None)
 
-    async def run(self, minute: int, state: State = State.FAILED, attempt: int = 1, **fields: Any) -> None:
+    async def run(
+        self, minute: int, state: ExecutionState = ExecutionState.FAILED, attempt: int = 1, **fields: Any
+    ) -> None:
         time, self.node.now = at(minute), at(minute + 2)
         run = Execution("job1", time, attempt, NODE if attempt else "", state, fire=time, decided=time, **fields)
         await self.node.finish(replace(run, started=time, finished=time))
-        if state is State.SUCCESS:
+        if state is ExecutionState.SUCCESS:
             await self.node.state("job1", last_success=time)
 
     async def message(self, minute: int, subject: NotificationSubject = FIRST, to: str = "ops", **fields: Any) -> None:
@@ -102,7 +104,7 @@ async def test_who_was_told_instead(story: Story) -> None:
 
 async def test_a_receiver_knows_until_it_hears_of_the_recovery(story: Story) -> None:
     for minute in (0, 10, 20, 30, 40):
-        await story.run(minute, State.SUCCESS if minute == 30 else State.FAILED)
+        await story.run(minute, ExecutionState.SUCCESS if minute == 30 else ExecutionState.FAILED)
     await story.message(1)
     await story.message(21, NotificationSubject("job1", outage(0, 20), NotificationReason.REMINDER))
     await story.message(31, NotificationSubject("job1", outage(0, 20, ended=at(30), recovery_due=at(31))))
@@ -124,7 +126,7 @@ async def test_a_digest_only_has_the_newest_outage(story: Story) -> None:
 
 async def test_a_job_that_flaps(story: Story) -> None:
     await story.message(1, replace(FIRST, flapping=Flapping(at(-20), 3)))
-    await story.run(10, State.SUCCESS)
+    await story.run(10, ExecutionState.SUCCESS)
     await story.run(20)
     assert await story.told(20) == Mentions("ops knew: … 12:01 … flaps")
 
@@ -139,22 +141,24 @@ async def test_a_message_about_a_slow_run_does_not_tell_its_failure(story: Story
 @pytest.mark.parametrize(
     ("state", "fields", "words"),
     [
-        (State.KILLED, {"ended_by": "anna"}, "ended by anna"),
-        (State.KILLED, {"error": "a newer run replaced it"}, "third"),
-        (State.SKIPPED, {"attempt": 0, "reason": Reason.OVERLAP}, "third"),
-        (State.SKIPPED, {"attempt": 0, "reason": Reason.PAUSED}, "pause"),
-        (State.SKIPPED, {"attempt": 0, "reason": Reason.EXCLUDED}, "on purpose"),
-        (State.SKIPPED, {"attempt": 0, "reason": Reason.SHADOW}, "was a shadow"),
+        (ExecutionState.KILLED, {"ended_by": "anna"}, "ended by anna"),
+        (ExecutionState.KILLED, {"error": "a newer run replaced it"}, "third"),
+        (ExecutionState.SKIPPED, {"attempt": 0, "reason": Reason.OVERLAP}, "third"),
+        (ExecutionState.SKIPPED, {"attempt": 0, "reason": Reason.PAUSED}, "pause"),
+        (ExecutionState.SKIPPED, {"attempt": 0, "reason": Reason.EXCLUDED}, "on purpose"),
+        (ExecutionState.SKIPPED, {"attempt": 0, "reason": Reason.SHADOW}, "was a shadow"),
     ],
 )
-async def test_runs_that_are_no_failure(story: Story, state: State, fields: dict[str, Any], words: str) -> None:
+async def test_runs_that_are_no_failure(
+    story: Story, state: ExecutionState, fields: dict[str, Any], words: str
+) -> None:
     await story.run(0, state, **fields)
     assert await story.told() == Mentions(words)
 
 
 async def test_a_retry_that_succeeded(story: Story) -> None:
     await story.run(0)
-    await story.run(0, State.SUCCESS, attempt=2)
+    await story.run(0, ExecutionState.SUCCESS, attempt=2)
     assert await story.told() == Mentions("not_told: … retry succeeded")
 
 
@@ -171,7 +175,7 @@ async def test_a_retry_that_succeeded(story: Story) -> None:
 async def test_the_definition_of_that_time_counts(story: Story, notify: dict[str, Any], words: str) -> None:
     await story.call("PATCH", "jobs/job1", notify=notify)
     for minute in (0, 10, 20, 30):
-        await story.run(minute, State.SUCCESS if minute == 20 else State.FAILED)
+        await story.run(minute, ExecutionState.SUCCESS if minute == 20 else ExecutionState.FAILED)
     await story.call("PATCH", "jobs/job1", notify=None)
     assert await story.told() == Mentions(words)
 

@@ -11,7 +11,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.features.migration.cutover import coordinator
 from dkronpy.features.migration.cutover.coordinator import CutoverCoordinator
@@ -161,7 +161,7 @@ async def test_fires_wait_for_a_machine_that_does_not_answer(stage: Stage, api: 
 
 async def test_a_switch_waits_for_a_quiet_moment(stage: Stage) -> None:
     await stage.add(schedule="45 * * * * *", shadow=False, concurrency="forbid")
-    run = Execution("a", NOW, 1, NODE, State.RUNNING)
+    run = Execution("a", NOW, 1, NODE, ExecutionState.RUNNING)
     await stage.node.fly(run)
     await stage.post("a/give-back")
     await stage.until(waiting=Mentions("in flight here … overlap"))
@@ -198,7 +198,7 @@ async def test_dependents_follow_their_parent(stage: Stage, api: TestClient) -> 
     await stage.post("b/take")
     await stage.until(side="here")
     assert (await stage.move("b"))["side"] == "here"
-    last = Execution("a", NOW, 1, NODE, State.RUNNING)
+    last = Execution("a", NOW, 1, NODE, ExecutionState.RUNNING)
     await stage.node.fly(last)
     await stage.post("a/give-back")
     await stage.until(side="there")

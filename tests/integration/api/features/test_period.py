@@ -8,7 +8,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.client import AsyncClient
 from dkronpy.core.model.outage import Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.dashboard.api import period
 from tests.integration.api.conftest import NOW, SECOND, create, problem
@@ -26,14 +26,14 @@ def _fresh(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(period, "CACHE_SECONDS", -1.0)
 
 
-def run(job: str, ago: int, state: State = State.SUCCESS, late: int = 0) -> Execution:
+def run(job: str, ago: int, state: ExecutionState = ExecutionState.SUCCESS, late: int = 0) -> Execution:
     """Return a run that was due this many ns ago and took a second."""
     due = NOW - ago
     if not state.may_have_run:
         return Execution(job, due, 0, "", state, Reason.OVERLAP, fire=due, decided=due)
     return Execution(
         job, due, 1, NODE, state, fire=due, decided=due, started=due + late, finished=due + late + SECOND,
-        exit_code=int(state is not State.SUCCESS),
+        exit_code=int(state is not ExecutionState.SUCCESS),
     )  # fmt: skip
 
 
@@ -48,7 +48,15 @@ async def look(api: TestClient, since: int | None = None, until: int | None = No
 
 async def test_counts_are_those_of_the_lists(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    states = [State.SUCCESS, State.FAILED, State.TIMED_OUT, State.LOST, State.KILLED, State.MISSED, State.SKIPPED]
+    states = [
+        ExecutionState.SUCCESS,
+        ExecutionState.FAILED,
+        ExecutionState.TIMED_OUT,
+        ExecutionState.LOST,
+        ExecutionState.KILLED,
+        ExecutionState.MISSED,
+        ExecutionState.SKIPPED,
+    ]
     for age in (HOUR, 30 * HOUR, 40 * HOUR):
         await node.history.write([run("job1", age + n * MINUTE, state) for n, state in enumerate(states)], [])
     results = {"success": 1, "failed": 3, "killed": 1, "missed": 1, "skipped": 1}
@@ -82,7 +90,7 @@ async def test_successes_that_the_history_no_longer_keeps_are_counted(node: ApiN
     await create(api)
     await look(api)
     node.now = NOW + MINUTE
-    await node.fly(msgspec.structs.replace(run("job1", 0), state=State.RUNNING, finished=None))
+    await node.fly(msgspec.structs.replace(run("job1", 0), state=ExecutionState.RUNNING, finished=None))
     await node.fly(run("job1", 0))
     assert (await look(api))["total"]["success"] == 1
 
@@ -91,9 +99,11 @@ async def test_broken_and_recovered_jobs_with_their_last_lines(node: ApiNode, ap
     for name in ("broken", "late", "worked", "elsewhere", "gone", "never"):
         await create(api, name)
     for name, age in {"broken": HOUR, "worked": 3 * HOUR, "elsewhere": 4 * HOUR, "gone": 5 * HOUR}.items():
-        await node.finish(run(name, age, State.FAILED), f"starting\n\x1b[31m{name} refused\x1b[0m\n\n".encode())
+        await node.finish(
+            run(name, age, ExecutionState.FAILED), f"starting\n\x1b[31m{name} refused\x1b[0m\n\n".encode()
+        )
     await node.finish(run("elsewhere", 2 * HOUR))
-    skipped = msgspec.structs.replace(run("never", 2 * MINUTE, State.SKIPPED), reason=Reason.NO_TARGET)
+    skipped = msgspec.structs.replace(run("never", 2 * MINUTE, ExecutionState.SKIPPED), reason=Reason.NO_TARGET)
     await node.finish(skipped)
     outages = {
         "broken": Outage(OutageKind.FAILED, NOW - HOUR, 0, NOW - HOUR, NOW - HOUR),
@@ -123,7 +133,7 @@ async def test_broken_and_recovered_jobs_with_their_last_lines(node: ApiNode, ap
 
 async def test_a_job_has_recovered_with_its_first_success(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    failed = [run("job1", age, State.FAILED) for age in (30 * HOUR, HOUR)]
+    failed = [run("job1", age, ExecutionState.FAILED) for age in (30 * HOUR, HOUR)]
     await node.history.write([*failed, *(run("job1", age) for age in (29 * HOUR, 28 * HOUR, MINUTE))], [])
     last = Outage(OutageKind.FAILED, NOW - HOUR, 0, NOW - HOUR, NOW - HOUR, ended=NOW - MINUTE)
     await node.state("job1", outage=last)
@@ -133,7 +143,7 @@ async def test_a_job_has_recovered_with_its_first_success(node: ApiNode, api: Te
 
 async def test_a_job_that_had_no_node_is_among_the_recovered(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    skipped = msgspec.structs.replace(run("job1", HOUR, State.SKIPPED), reason=Reason.NO_TARGET)
+    skipped = msgspec.structs.replace(run("job1", HOUR, ExecutionState.SKIPPED), reason=Reason.NO_TARGET)
     await node.finish(skipped)
     outage = Outage(OutageKind.MISSED, NOW - HOUR, 0, skipped.group, skipped.group, ended=NOW - MINUTE)
     await node.state("job1", outage=outage)
@@ -145,10 +155,10 @@ async def test_failures_that_a_retry_mended_and_disabled_jobs_are_no_troubles(no
     await create(api, "retried", retries=1)
     await create(api, "twice", retries=1)
     await create(api, "off", disabled=True)
-    for name, state in {"retried": State.SUCCESS, "twice": State.FAILED}.items():
-        first = run(name, HOUR, State.FAILED)
+    for name, state in {"retried": ExecutionState.SUCCESS, "twice": ExecutionState.FAILED}.items():
+        first = run(name, HOUR, ExecutionState.FAILED)
         await node.history.write([first, msgspec.structs.replace(first, attempt=2, state=state)], [])
-    await node.history.write([run("twice", HOUR - MINUTE), run("off", HOUR, State.FAILED)], [])
+    await node.history.write([run("twice", HOUR - MINUTE), run("off", HOUR, ExecutionState.FAILED)], [])
     found = await look(api)
     assert [(one["job"], one["run"]["attempt"]) for one in found["recovered"]] == [("twice", 2)]
     assert found["total"]["failed"] == 4

@@ -8,7 +8,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND
 from dkronpy.features.whatif.api import timeline
@@ -37,7 +37,9 @@ async def usual(node: ApiNode, api: TestClient, name: str, schedule: str, minute
     await node.state(name, adopted=node.mirror.jobs[name].value.since, durations=(length,) * 5, longest=length)
 
 
-def ran(job: str, start: str, minutes: int, state: State = State.SUCCESS, node: str = NODE, **fields: Any) -> Execution:
+def ran(
+    job: str, start: str, minutes: int, state: ExecutionState = ExecutionState.SUCCESS, node: str = NODE, **fields: Any
+) -> Execution:
     finished = at(start) + minutes * MINUTE if state.is_final else None
     return Execution(job, at(start), 1, node, state, started=at(start), finished=finished, **fields)
 
@@ -64,14 +66,14 @@ async def test_past_runs_and_fires_to_come(node: ApiNode, api: TestClient) -> No
     await usual(node, api, "a", "0 */3 * * *", 20, blackouts=[blackout])
     yesterday = at("23:50") - DAY
     for execution in (
-        Execution("a", yesterday, 1, NODE, State.SUCCESS, started=yesterday, finished=at("00:10")),
+        Execution("a", yesterday, 1, NODE, ExecutionState.SUCCESS, started=yesterday, finished=at("00:10")),
         ran("a", "03:00", 25),
-        ran("a", "03:00", 5, State.FAILED, "other"),
+        ran("a", "03:00", 5, ExecutionState.FAILED, "other"),
         ran("a", "03:10", 30),
-        Execution("a", at("06:00"), state=State.SKIPPED, reason="no_target", last=at("09:00"), count=2),
+        Execution("a", at("06:00"), state=ExecutionState.SKIPPED, reason="no_target", last=at("09:00"), count=2),
     ):
         await node.finish(execution)
-    await node.fly(ran("a", "11:55", 0, State.RUNNING))
+    await node.fly(ran("a", "11:55", 0, ExecutionState.RUNNING))
     row = (await rows(api))["a"]
     assert brief(row["bars"], "state", "count", "lane") == [
         "23:50-00:10 success 1 0",
@@ -118,7 +120,11 @@ async def test_nodes_and_groups_say_what_is_not_sure(node: ApiNode, api: TestCli
 async def test_dense_runs_merge_but_a_failure_stays_visible(node: ApiNode, api: TestClient) -> None:
     await create(api, "a", schedule="* * * * * *")
     await node.history.write(
-        [ran("a", f"03:{minute:02}", 1, State.FAILED if minute == 30 else State.SUCCESS) for minute in range(60)], []
+        [
+            ran("a", f"03:{minute:02}", 1, ExecutionState.FAILED if minute == 30 else ExecutionState.SUCCESS)
+            for minute in range(60)
+        ],
+        [],
     )
     merged, failed, _ = (await rows(api))["a"]["bars"]
     assert brief([merged, failed], "state", "count") == ["03:00-04:00 success 59", "03:30-03:31 failed 1"]
@@ -190,7 +196,7 @@ async def test_coming_overlaps(node: ApiNode, api: TestClient) -> None:
 async def test_a_run_in_flight_takes_part(node: ApiNode, api: TestClient) -> None:
     await usual(node, api, "manual", "@manually", 30, concurrency_groups=["db"])
     await usual(node, api, "next", "10 12 * * *", 5, concurrency_groups=["db"], tags={"role": "dkron:1"})
-    await node.fly(ran("manual", "11:55", 0, State.RUNNING, concurrency_group="db"))
+    await node.fly(ran("manual", "11:55", 0, ExecutionState.RUNNING, concurrency_group="db"))
     assert named(await got(api, "/overlaps")) == [("group", ["db"], ["manual", "next"], 1)]
 
 

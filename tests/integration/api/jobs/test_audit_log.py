@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.store.contract import Delete
 from tests.integration.api.conftest import NOW, SECOND, create, events, job, problem, recorded
 from tests.support.agents.api_node import NODE, ApiNode
@@ -69,7 +69,7 @@ async def test_runs_that_users_start_and_end(node: ApiNode, api: TestClient) -> 
     node.now += SECOND
     async with api.post("/v1/jobs?runoncreate=true", json=job("job2")) as response:
         group = (await response.json())["run"]["run_id"]
-    running = Execution("job1", NOW, 1, NODE, State.RUNNING, decided=NOW)
+    running = Execution("job1", NOW, 1, NODE, ExecutionState.RUNNING, decided=NOW)
     await node.fly(running)
     node.now += SECOND
     for _ in range(2):  # the second request changes nothing

@@ -8,7 +8,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
@@ -26,7 +26,9 @@ LISTS = (
     "/v1/jobs/job1/executions?output=fine",
     f"/v1/jobs/job1/executions?group={NOW + 1}",
 )
-CANCELLED = Execution("job1", NOW + 900 * SECOND, state=State.SKIPPED, reason="cancelled", decided=NOW, finished=NOW)
+CANCELLED = Execution(
+    "job1", NOW + 900 * SECOND, state=ExecutionState.SKIPPED, reason="cancelled", decided=NOW, finished=NOW
+)
 """Return a trigger for a later time, which is also its group."""
 
 
@@ -51,11 +53,11 @@ async def again(node: ApiNode, api: TestClient) -> int:
     deleted."""
     await create(api)
     await node.state("job1", adopted=NOW, success_count=1, error_count=1, last_success=NOW + 1, status="failed")
-    for run in (ran(NOW + 1), ran(NOW + 2, State.FAILED)):
+    for run in (ran(NOW + 1), ran(NOW + 2, ExecutionState.FAILED)):
         await node.fly(run)
         await node.finish(run, b"fine\n")
     await node.history.write([CANCELLED], [])
-    await node.fly(ran(NOW + 3, State.RUNNING))
+    await node.fly(ran(NOW + 3, ExecutionState.RUNNING))
     node.now = NOW + 10 * SECOND
     async with api.delete("/v1/jobs/job1") as response:
         assert response.status == 200
@@ -92,7 +94,7 @@ async def test_runs_of_the_deleted_job_are_hidden(node: ApiNode, api: TestClient
 async def test_runs_of_the_new_job_are_shown(node: ApiNode, api: TestClient, again: int) -> None:
     state = JobState(adopted=again + 1, purge=again, figures=RunStatistics(origin=again), success_count=1)
     await node.write(Put(node.keys.state("job1"), encode(state)))
-    own = [ran(again + SECOND), ran(again + 2 * SECOND, State.RUNNING)]
+    own = [ran(again + SECOND), ran(again + 2 * SECOND, ExecutionState.RUNNING)]
     await node.fly(own[0])
     await node.finish(own[0], b"fine\n")
     assert await shown(api) == [again + SECOND]

@@ -6,7 +6,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.outage import Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.schedule import local_zone
 from tests.integration.api.conftest import NOW, create, problem
 from tests.support.agents.api_node import NODE, SEEN, ApiNode
@@ -23,8 +23,8 @@ async def shop(node: ApiNode, api: TestClient) -> TestClient:
     assert (await api.put("/v1/calendars/holidays", json={"dates": ["2027-01-01"]})).status == 201
     await create(api, "lone-wolf", disabled=True, calendars=["holidays"])
     await node.state("shop-prices", outage=Outage(OutageKind.FAILED, since=SEEN, due=SEEN))
-    await node.fly(Execution("backup", NOW, 1, NODE, State.RUNNING, fire=NOW, decided=NOW, started=NOW))
-    await node.fly(Execution("shop_orders", NOW, 0, "", State.QUEUED, Reason.OVERLAP, fire=NOW, decided=NOW))
+    await node.fly(Execution("backup", NOW, 1, NODE, ExecutionState.RUNNING, fire=NOW, decided=NOW, started=NOW))
+    await node.fly(Execution("shop_orders", NOW, 0, "", ExecutionState.QUEUED, Reason.OVERLAP, fire=NOW, decided=NOW))
     return api
 
 

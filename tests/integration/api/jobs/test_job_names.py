@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from tests.integration.api.conftest import NOW, create, events, job, problem
 from tests.support.agents.api_node import ApiNode
 from tests.support.mentions import Mentions
@@ -44,7 +44,7 @@ async def test_routes_find_a_job_by_its_original_name(api: TestClient) -> None:
 
 
 async def test_filters_find_a_job_by_its_original_name(api: TestClient, node: ApiNode) -> None:
-    run = Execution("nightly-report", NOW, 1, "n1", State.SUCCESS, started=NOW, finished=NOW)
+    run = Execution("nightly-report", NOW, 1, "n1", ExecutionState.SUCCESS, started=NOW, finished=NOW)
     await node.history.write([run], [])
     (found,) = await get(api, "/v1/executions?job=Nightly%20Report")
     assert found["job_name"] == "nightly-report"

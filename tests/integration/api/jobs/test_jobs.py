@@ -10,7 +10,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.job_state import JobStatus
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.store.contract import MAX_COMMIT_BYTES
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.support.agents.api_node import NODE, ApiNode
@@ -382,10 +382,10 @@ async def test_a_job_is_never_shown_with_stale_results(node: ApiNode, api: TestC
 
     await create(api)
     assert (await both())["running"] == 0
-    run = Execution("job1", NOW, 1, NODE, State.RUNNING)
+    run = Execution("job1", NOW, 1, NODE, ExecutionState.RUNNING)
     await node.fly(run)
     assert (await both())["running"] == 1
-    await node.fly(Execution("job1", NOW, 1, NODE, State.SUCCESS))
+    await node.fly(Execution("job1", NOW, 1, NODE, ExecutionState.SUCCESS))
     assert (await both())["running"] == 0
     await node.state("job1", success_count=1)
     assert (await both())["success_count"] == 1

@@ -14,7 +14,7 @@ from dkronpy.core.model.job import CutoverMarker, Edit, Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.dashboard.api import period
 from dkronpy.storage.catalog.keys import encode
@@ -47,7 +47,7 @@ async def ask(api: TestClient, path: str, method: str = "GET", body: object = No
 
 
 def skipped(name: str, fire: int, reason: Reason = Reason.SHADOW) -> Execution:
-    record = Execution(name, fire, state=State.SKIPPED, reason=reason, fire=fire, decided=fire, finished=fire)
+    record = Execution(name, fire, state=ExecutionState.SKIPPED, reason=reason, fire=fire, decided=fire, finished=fire)
     if reason is not Reason.SHADOW:
         return record
     return replace(record, obstacle=Obstacle(nodes=(NODE,)), error=f"it would have run on {NODE}")
@@ -190,7 +190,7 @@ async def test_a_shadow_counts_in_no_figure(node: ApiNode, api: TestClient) -> N
     node.now = NOW
     await node.state("shadow", status=JobStatus.FAILED)
     await node.state("taken", shadow_until=NOW - 5 * MINUTE)
-    failed = Execution("shadow", NOW - 9 * MINUTE, 1, NODE, State.FAILED, finished=NOW - 9 * MINUTE)
+    failed = Execution("shadow", NOW - 9 * MINUTE, 1, NODE, ExecutionState.FAILED, finished=NOW - 9 * MINUTE)
     for record in (
         failed,
         skipped("shadow", NOW - MINUTE),

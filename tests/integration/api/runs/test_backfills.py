@@ -9,7 +9,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.records import BackfillProgress, Cursor, Sweep
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Delete, Put
@@ -49,12 +49,14 @@ async def ask(api: TestClient, status: int = 200, **body: Any) -> dict[str, Any]
 async def test_each_policy_selects_its_fires(node: ApiNode, api: TestClient) -> None:
     await ready(node, api)
     await node.finish(ran(fire(3)))
-    await node.finish(ran(fire(4), State.FAILED))
-    await node.finish(ran(fire(5), State.FAILED))
+    await node.finish(ran(fire(4), ExecutionState.FAILED))
+    await node.finish(ran(fire(5), ExecutionState.FAILED))
     await node.finish(ran(fire(5), attempt=2))
-    skipped = Execution("job1", fire(6), state=State.SKIPPED, reason=Reason.PAUSED, fire=fire(6), last=fire(7), count=2)
+    skipped = Execution(
+        "job1", fire(6), state=ExecutionState.SKIPPED, reason=Reason.PAUSED, fire=fire(6), last=fire(7), count=2
+    )
     await node.finish(skipped)
-    await node.fly(ran(fire(8), State.RUNNING))
+    await node.fly(ran(fire(8), ExecutionState.RUNNING))
     later = msgspec.structs.replace(ran(NOW + 5), fire=fire(1), trigger=Trigger.BACKFILL)
     await node.finish(later)
     await node.finish(msgspec.structs.replace(ran(fire(9)), trigger=Trigger.MANUAL))
@@ -99,7 +101,7 @@ async def test_the_states_of_a_backfill(node: ApiNode, api: TestClient) -> None:
     assert "still running" in await problem(await api.post("/v1/jobs/job1/backfill", json=again), 409)
     since = node.mirror.backfills["job1"].value.since
     await node.state("job1", backfill=BackfillProgress(since, 2))
-    run = Execution("job1", NOW, 1, NODE, State.RUNNING, fire=fire(1), trigger=Trigger.BACKFILL)
+    run = Execution("job1", NOW, 1, NODE, ExecutionState.RUNNING, fire=fire(1), trigger=Trigger.BACKFILL)
     await node.fly(run)
     async with api.get("/v1/jobs/job1/backfill") as response:
         assert await response.json() == {**backfill, "started": 2, "in_flight": 1}

@@ -14,7 +14,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import RunRecord
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, create, problem
@@ -188,7 +188,7 @@ async def test_rejects_invalid_imports(node: ApiNode, api: TestClient) -> None:
 async def test_rejects_executions_that_are_in_flight_here(node: ApiNode, api: TestClient) -> None:
     await create(api)
     group = NOW - 1000
-    record = RunRecord((Execution("job1", group, 1, "n1", State.RUNNING),))
+    record = RunRecord((Execution("job1", group, 1, "n1", ExecutionState.RUNNING),))
     await node.mirror.wait_for_revision(
         await node.store.commit([], [Put(node.keys.run("job1", group), encode(record))])
     )

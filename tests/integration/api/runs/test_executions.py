@@ -11,7 +11,7 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.core.model.outage import Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, State, Trigger, Usage
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger, Usage
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.store.contract import Delete
@@ -20,7 +20,7 @@ from tests.support.agents.api_node import NODE, ApiNode, api_node
 
 
 def ran(
-    group: int, state: State = State.SUCCESS, *, job: str = "job1", attempt: int = 1, node: str = NODE
+    group: int, state: ExecutionState = ExecutionState.SUCCESS, *, job: str = "job1", attempt: int = 1, node: str = NODE
 ) -> Execution:
     over = state.is_final
     return Execution(
@@ -33,7 +33,7 @@ def ran(
         decided=group + 1000,
         started=group + 2000,
         finished=group + SECOND if over else None,
-        exit_code=0 if state is State.SUCCESS else 3 if over else None,
+        exit_code=0 if state is ExecutionState.SUCCESS else 3 if over else None,
         epoch=4,
         output_size=5 if over else 0,
     )
@@ -106,7 +106,7 @@ async def test_fields_of_an_execution(node: ApiNode, api: TestClient) -> None:
 
 async def test_unfinished_executions_have_success_and_null_times(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    await node.fly(ran(NOW, State.RUNNING))
+    await node.fly(ran(NOW, ExecutionState.RUNNING))
     (found,) = await listed(api, "/v1/jobs/job1/executions")
     assert (found["success"], found["finished_at"], found["exit_code"], found["state"]) == (
         False,
@@ -120,11 +120,11 @@ async def test_unfinished_executions_have_success_and_null_times(node: ApiNode, 
 async def test_lists_each_execution_once_in_flight_or_finished(node: ApiNode, api: TestClient) -> None:
     await create(api)
     await node.finish(ran(NOW), b"old")
-    await node.fly(ran(NOW + 1, State.RUNNING))
-    await node.history.write([ran(NOW + 2, State.FAILED)], [])  # in both: not yet removed from the store
-    await node.fly(ran(NOW + 2, State.RUNNING))
-    await node.history.write([ran(NOW + 3, State.LOST)], [])
-    await node.fly(ran(NOW + 3, State.SUCCESS))
+    await node.fly(ran(NOW + 1, ExecutionState.RUNNING))
+    await node.history.write([ran(NOW + 2, ExecutionState.FAILED)], [])  # in both: not yet removed from the store
+    await node.fly(ran(NOW + 2, ExecutionState.RUNNING))
+    await node.history.write([ran(NOW + 3, ExecutionState.LOST)], [])
+    await node.fly(ran(NOW + 3, ExecutionState.SUCCESS))
     found = await listed(api, "/v1/jobs/job1/executions")
     assert [(e["group"] - NOW, e["state"]) for e in found] == [
         (3, "success"),
@@ -140,11 +140,11 @@ async def test_list_filters_sorts_and_pages(node: ApiNode, api: TestClient) -> N
     groups = [NOW + n * SECOND for n in range(10)]
     for group in groups[:7]:
         await node.finish(ran(group), b"x")
-    await node.finish(ran(groups[2], State.FAILED, node="other"))
+    await node.finish(ran(groups[2], ExecutionState.FAILED, node="other"))
     await node.finish(ran(groups[2], attempt=2, node="other"))
     for group in groups[7:]:
-        await node.fly(ran(group, State.RUNNING))
-    await node.fly(ran(groups[3], State.QUEUED, attempt=2))
+        await node.fly(ran(group, ExecutionState.RUNNING))
+    await node.fly(ran(groups[3], ExecutionState.QUEUED, attempt=2))
     await node.finish(ran(groups[5], job="job2"))
 
     async def ids(path: str) -> list[str]:
@@ -209,7 +209,7 @@ async def test_sort_parameters_of_dkrons_dashboard(node: ApiNode, api: TestClien
 async def test_finds_an_execution_without_its_job(node: ApiNode, api: TestClient) -> None:
     uuid = "12345678-1234-4abc-8def-1234567890ab"  # looks like an id of ours
     await node.finish(ran(NOW), b"over\n")
-    await node.fly(ran(NOW + 1, State.RUNNING, job="job2"))
+    await node.fly(ran(NOW + 1, ExecutionState.RUNNING, job="job2"))
     await node.finish(msgspec.structs.replace(ran(NOW + 2, job="job3"), reported=uuid), b"elsewhere\n")
     for id, job, group in ((f"{NOW}-1-{NODE}", "job1", NOW), (f"{NOW + 1}-1-{NODE}", "job2", NOW + 1)):
         async with api.get(f"/v1/executions/{id}") as response:
@@ -225,7 +225,7 @@ async def test_finds_an_execution_without_its_job(node: ApiNode, api: TestClient
     assert "job 'job1'" in await problem(await api.get(f"/v1/jobs/job1/executions/{uuid}"), 404)
 
     await node.finish(ran(NOW, job="job4"))
-    await node.fly(msgspec.structs.replace(ran(NOW + 3, State.RUNNING, job="job5"), reported=uuid))
+    await node.fly(msgspec.structs.replace(ran(NOW + 3, ExecutionState.RUNNING, job="job5"), reported=uuid))
     for id, jobs in ((f"{NOW}-1-{NODE}", "job1, job4"), (uuid, "job3, job5")):
         assert (await problem(await api.get(f"/v1/executions/{id}"), 409)).endswith(f"name the job: {jobs}")
 
@@ -296,7 +296,7 @@ async def test_a_long_output_is_streamed_and_searched_in_parts(tmp_path: Path) -
 
 async def test_follow_sends_every_byte_once_and_then_the_end(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    run = ran(NOW, State.RUNNING)
+    run = ran(NOW, ExecutionState.RUNNING)
     await node.fly(run)
     whole = "line 1\nä€ line 2\nthe end ü".encode() + b"\xff"
     await node.grow(run, 0, whole[:3])
@@ -308,7 +308,7 @@ async def test_follow_sends_every_byte_once_and_then_the_end(node: ApiNode, api:
             for end in range(4, len(whole) + 1):  # splits every character
                 await node.grow(run, end - 1, whole[end - 1 : end])
                 await asyncio.sleep(0.001)
-            over = ran(NOW, State.FAILED)
+            over = ran(NOW, ExecutionState.FAILED)
             await node.history.write([over], [])
             await node.write(Delete(node.keys.run("job1", NOW)))
 
@@ -358,7 +358,7 @@ async def test_search_in_any_case(node: ApiNode, api: TestClient) -> None:
 
 async def test_follow_a_run_without_output(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    run = ran(NOW, State.RUNNING)
+    run = ran(NOW, ExecutionState.RUNNING)
     await node.fly(run)
     async with api.get(f"/v1/jobs/job1/executions/{NOW}-1-{NODE}/output?follow&offset=-5") as response:
         await response.content.readline()
@@ -370,11 +370,11 @@ async def test_follow_a_run_without_output(node: ApiNode, api: TestClient) -> No
 
 async def test_kill(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    await node.fly(ran(NOW, State.RUNNING))
+    await node.fly(ran(NOW, ExecutionState.RUNNING))
     async with api.post(f"/v1/jobs/job1/executions/{NOW}-1-{NODE}/kill") as response:
         assert (response.status, (await response.json())["state"]) == (200, "running")
     assert list(node.mirror.kills) == [("job1", NOW, 1, NODE)]
-    await node.finish(ran(NOW, State.KILLED))
+    await node.finish(ran(NOW, ExecutionState.KILLED))
     assert "killed" in await problem(await api.post(f"/v1/jobs/job1/executions/{NOW}-1-{NODE}/kill"), 409)
     await problem(await api.post(f"/v1/jobs/job1/executions/{NOW}-7-{NODE}/kill"), 404)
 
@@ -382,10 +382,10 @@ async def test_kill(node: ApiNode, api: TestClient) -> None:
 async def test_busy(node: ApiNode, api: TestClient) -> None:
     await create(api)
     assert await listed(api, "/v1/busy") == []
-    await node.fly(ran(NOW + 2, State.RUNNING))
-    await node.fly(ran(NOW + 1, State.DISPATCHED))
-    await node.fly(ran(NOW + 3, State.QUEUED))
-    await node.fly(ran(NOW + 4, State.SUCCESS))
+    await node.fly(ran(NOW + 2, ExecutionState.RUNNING))
+    await node.fly(ran(NOW + 1, ExecutionState.DISPATCHED))
+    await node.fly(ran(NOW + 3, ExecutionState.QUEUED))
+    await node.fly(ran(NOW + 4, ExecutionState.SUCCESS))
     async with api.get("/v1/busy") as response:
         assert response.headers["X-Total-Count"] == "2"
         assert [e["group"] - NOW for e in await response.json()] == [1, 2]
@@ -416,7 +416,7 @@ async def test_clear_waits_for_the_leader(node: ApiNode, api: TestClient, monkey
 async def test_stats(node: ApiNode, api: TestClient) -> None:
     await create(api)
     await node.finish(ran(NOW))
-    await node.finish(ran(NOW + 1, State.FAILED))
+    await node.finish(ran(NOW + 1, ExecutionState.FAILED))
     async with api.get("/v1/stats?days=2") as response:
         assert await response.json() == {
             "stats": [
@@ -444,13 +444,13 @@ async def pages(api: TestClient, path: str) -> tuple[list[list[str]], set[str]]:
 
 async def test_a_job_lists_what_has_not_started_only_on_request(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    await node.finish(Execution("job1", NOW, state=State.MISSED, reason="no_target", decided=NOW))
+    await node.finish(Execution("job1", NOW, state=ExecutionState.MISSED, reason="no_target", decided=NOW))
     await node.finish(ran(NOW + 1))
-    await node.finish(Execution("job1", NOW + 2, state=State.SKIPPED, reason="overlap", decided=NOW))
-    await node.finish(ran(NOW + 3, State.FAILED))
-    await node.fly(ran(NOW + 4, State.RUNNING))
-    await node.fly(Execution("job1", NOW + 5, 1, NODE, State.DISPATCHED))
-    await node.fly(Execution("job1", NOW + 6, state=State.QUEUED, reason="overlap"))
+    await node.finish(Execution("job1", NOW + 2, state=ExecutionState.SKIPPED, reason="overlap", decided=NOW))
+    await node.finish(ran(NOW + 3, ExecutionState.FAILED))
+    await node.fly(ran(NOW + 4, ExecutionState.RUNNING))
+    await node.fly(Execution("job1", NOW + 5, 1, NODE, ExecutionState.DISPATCHED))
+    await node.fly(Execution("job1", NOW + 6, state=ExecutionState.QUEUED, reason="overlap"))
 
     path = "/v1/jobs/job1/executions?limit=2"
     for query in ("", "&skipped=false", "&status="):
@@ -464,7 +464,7 @@ async def test_a_job_lists_what_has_not_started_only_on_request(node: ApiNode, a
 
 async def test_a_failure_without_a_start_has_one_for_monitors(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    await node.finish(Execution("job1", NOW, 1, NODE, State.LOST, decided=NOW, finished=NOW + SECOND))
+    await node.finish(Execution("job1", NOW, 1, NODE, ExecutionState.LOST, decided=NOW, finished=NOW + SECOND))
     (lost,) = await listed(api, "/v1/jobs/job1/executions")
     assert lost["started_at"] == lost["finished_at"] == "2026-11-18T11:06:41Z"
     assert await listed(api, "/v1/jobs/job1/executions?skipped=true") == [lost | {"started_at": None}]
@@ -475,7 +475,7 @@ async def test_a_record_of_several_skipped_fires(node: ApiNode, api: TestClient)
     missed = Execution(
         "job1",
         NOW,
-        state=State.MISSED,
+        state=ExecutionState.MISSED,
         reason="outside_window",
         fire=NOW,
         last=NOW + 90 * SECOND,
@@ -491,7 +491,7 @@ async def test_a_record_of_several_skipped_fires(node: ApiNode, api: TestClient)
 
 async def test_shows_the_environment_of_a_triggered_run(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    await node.fly(Execution("job1", NOW, 1, NODE, State.RUNNING, trigger=Trigger.MANUAL, env={"A": "1"}))
+    await node.fly(Execution("job1", NOW, 1, NODE, ExecutionState.RUNNING, trigger=Trigger.MANUAL, env={"A": "1"}))
     (found,) = await listed(api, "/v1/jobs/job1/executions")
     assert (found["trigger"], found["env"]) == ("manual", {"A": "1"})
 
@@ -500,9 +500,9 @@ async def test_search(node: ApiNode, api: TestClient) -> None:
     await create(api, tags={"role": "web:1"})
     await create(api, name="job2")
     for n in range(8):
-        job, state = f"job{1 + n % 2}", State.FAILED if n % 4 == 3 else State.SUCCESS
+        job, state = f"job{1 + n % 2}", ExecutionState.FAILED if n % 4 == 3 else ExecutionState.SUCCESS
         await node.finish(ran(NOW + n, state, job=job), b"fine\n" if n % 4 else b"odd\n")
-    await node.fly(msgspec.structs.replace(ran(NOW + 50, State.RUNNING), trigger=Trigger.MANUAL))
+    await node.fly(msgspec.structs.replace(ran(NOW + 50, ExecutionState.RUNNING), trigger=Trigger.MANUAL))
 
     async def found(query: str) -> list[int]:
         return [e["group"] - NOW for e in await listed(api, f"/v1/executions?{query}")]
@@ -529,7 +529,7 @@ async def test_finds_runs_that_started_late(node: ApiNode, api: TestClient) -> N
         await node.finish(msgspec.structs.replace(ran(NOW + n), fire=NOW - n * SECOND))
     await node.finish(msgspec.structs.replace(ran(NOW + 3, attempt=2), fire=NOW - 9 * SECOND))
     await node.finish(msgspec.structs.replace(ran(NOW + 5), fire=NOW - 9 * SECOND, trigger=Trigger.MANUAL))
-    await node.fly(msgspec.structs.replace(ran(NOW + 6, State.RUNNING), fire=NOW - 9 * SECOND))
+    await node.fly(msgspec.structs.replace(ran(NOW + 6, ExecutionState.RUNNING), fire=NOW - 9 * SECOND))
     found = await listed(api, "/v1/executions?late=2s")
     assert [(e["group"] - NOW, e["attempt"]) for e in found] == [(6, 1), (3, 1), (2, 1)]
 
@@ -537,7 +537,7 @@ async def test_finds_runs_that_started_late(node: ApiNode, api: TestClient) -> N
 async def test_lists_say_which_failures_are_over(node: ApiNode, api: TestClient) -> None:
     await create(api)
     for n in range(3):
-        await node.finish(ran(NOW + n * 5 * SECOND, State.FAILED if n != 1 else State.SUCCESS))
+        await node.finish(ran(NOW + n * 5 * SECOND, ExecutionState.FAILED if n != 1 else ExecutionState.SUCCESS))
     outage = Outage(OutageKind.FAILED, NOW, NOW, group=NOW + 10 * SECOND)
     await node.state("job1", last_success=NOW + 6 * SECOND, outage=outage)
     assert [e.get("recovered") for e in await listed(api, "/v1/executions")] == [False, None, True]
@@ -547,7 +547,7 @@ async def test_lists_say_which_failures_are_over(node: ApiNode, api: TestClient)
 
 async def test_lists_contain_the_last_line_on_request(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    await node.finish(ran(NOW, State.FAILED), b"begin\n\x1b[31mno space left\x1b[0m\n\n")
+    await node.finish(ran(NOW, ExecutionState.FAILED), b"begin\n\x1b[31mno space left\x1b[0m\n\n")
     await node.finish(ran(NOW + SECOND), b"")
     path = "/v1/jobs/job1/executions?output_size_limit=0"
     assert [run["last_line"] for run in await listed(api, f"{path}&last_line=true")] == ["", "no space left"]

@@ -10,7 +10,15 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Cursor, Sweep
-from dkronpy.core.model.runs.execution import Execution, Obstacle, ParentRun, Reason, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import (
+    Execution,
+    ExecutionState,
+    Obstacle,
+    ParentRun,
+    Reason,
+    Trigger,
+    TriggerOrigin,
+)
 from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.options import executors
 from dkronpy.core.options.options import PluginDescription
@@ -33,7 +41,7 @@ async def explain(api: TestClient, at: str = "", job: str = "job1", **query: str
         return await response.json()
 
 
-def idle(group: int, state: State, reason: str, **fields: Any) -> Execution:
+def idle(group: int, state: ExecutionState, reason: str, **fields: Any) -> Execution:
     return Execution("job1", group, state=state, reason=reason, fire=group, decided=group, **fields)
 
 
@@ -64,7 +72,7 @@ async def test_a_future_fire(node: ApiNode, api: TestClient) -> None:
     assert found["verdict"] == "will_not_run"
     assert found["explanation"] == Mentions("no live node … (role=web) … Start")
     await create(api, concurrency="forbid")
-    await node.fly(ran(NOW, State.RUNNING))
+    await node.fly(ran(NOW, ExecutionState.RUNNING))
     node.cluster.leader_name = None
     found = await explain(api)
     assert found["verdict"] == "will_run"
@@ -139,10 +147,10 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
     assert found["explanation"] == Mentions("someone created … 11:06:40")
     node.now = NOW + 65 * SECOND
     assert (await explain(api, "2026-11-18T11:06:50Z"))["verdict"] == "undecided"
-    await node.finish(ran(NOW + 10 * SECOND, State.FAILED), b"x")
-    await node.fly(ran(NOW + 20 * SECOND, State.RUNNING))
-    await node.finish(idle(NOW + 30 * SECOND, State.SKIPPED, "overlap"))
-    await node.finish(idle(NOW + 40 * SECOND, State.MISSED, "outside_window", last=NOW + 50 * SECOND, count=2))
+    await node.finish(ran(NOW + 10 * SECOND, ExecutionState.FAILED), b"x")
+    await node.fly(ran(NOW + 20 * SECOND, ExecutionState.RUNNING))
+    await node.finish(idle(NOW + 30 * SECOND, ExecutionState.SKIPPED, "overlap"))
+    await node.finish(idle(NOW + 40 * SECOND, ExecutionState.MISSED, "outside_window", last=NOW + 50 * SECOND, count=2))
     found = await explain(api, "2026-11-18T11:06:50.5Z")
     assert (found["verdict"], found["fire_time"]) == ("ran", "2026-11-18T11:06:50Z")
     assert found["explanation"] == Mentions(f"11:06:50 … failed on {NODE} … exit code 3")
@@ -189,12 +197,14 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
 async def test_why_a_fire_did_not_run(
     node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, says: str
 ) -> None:
-    skipped = Blocker(reason, detail).apply_to(idle(DUE, State.SKIPPED, reason), State.SKIPPED, finished=DUE)
+    skipped = Blocker(reason, detail).apply_to(
+        idle(DUE, ExecutionState.SKIPPED, reason), ExecutionState.SKIPPED, finished=DUE
+    )
     assert (await words(node, api, skipped)) == Mentions(f"did not run … {says}")
 
 
 async def test_a_missed_fire_names_the_nodes_that_were_away(node: ApiNode, api: TestClient) -> None:
-    missed = idle(DUE, State.MISSED, Reason.NO_TARGET, error="db1 was away", finished=DUE)
+    missed = idle(DUE, ExecutionState.MISSED, Reason.NO_TARGET, error="db1 was away", finished=DUE)
     says = Mentions("did not run … db1 was away … Start")
     assert (await words(node, api, missed)) == says
 
@@ -215,20 +225,27 @@ async def test_a_missed_fire_names_the_nodes_that_were_away(node: ApiNode, api: 
 async def test_why_a_run_waits(
     node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, until: int, says: str
 ) -> None:
-    waiting = Blocker(reason, detail).apply_to(idle(DUE, State.QUEUED, reason), State.QUEUED, not_before=until)
+    waiting = Blocker(reason, detail).apply_to(
+        idle(DUE, ExecutionState.QUEUED, reason), ExecutionState.QUEUED, not_before=until
+    )
     assert await words(node, api, waiting) == Mentions(f"waiting … {says}")
 
 
 async def test_results_on_several_nodes(node: ApiNode, api: TestClient) -> None:
-    first = [ran(DUE, State.FAILED, node="c"), ran(DUE, State.FAILED, node="d"), ran(DUE, node="a"), ran(DUE, node="b")]
+    first = [
+        ran(DUE, ExecutionState.FAILED, node="c"),
+        ran(DUE, ExecutionState.FAILED, node="d"),
+        ran(DUE, node="a"),
+        ran(DUE, node="b"),
+    ]
     found = await words(node, api, *first, ran(DUE, node="d", attempt=2))
     assert found == Mentions("succeeded on a and b … failed on c (exit code 3) … succeeded on d at attempt 2")
 
 
 async def test_who_ended_a_run(node: ApiNode, api: TestClient) -> None:
-    killed = msgspec.structs.replace(ran(DUE, State.KILLED), ended_by="anna", error="killed on request")
+    killed = msgspec.structs.replace(ran(DUE, ExecutionState.KILLED), ended_by="anna", error="killed on request")
     assert await words(node, api, killed) == "it was killed on node1 by anna."
-    cancelled = idle(DUE + 10 * SECOND, State.SKIPPED, Reason.CANCELLED, ended_by="anna")
+    cancelled = idle(DUE + 10 * SECOND, ExecutionState.SKIPPED, Reason.CANCELLED, ended_by="anna")
     found = await words(node, api, cancelled, at="2026-11-18T11:07:00Z")
     assert found == Mentions("did not run … anna cancelled")
 
@@ -328,9 +345,9 @@ async def test_the_whole_minute(node: ApiNode, api: TestClient) -> None:
 async def test_the_fires_around_a_time(node: ApiNode, api: TestClient) -> None:
     await create(api)
     node.now = NOW + 45 * SECOND
-    await node.finish(ran(NOW + 10 * SECOND, State.FAILED, node="a"))
+    await node.finish(ran(NOW + 10 * SECOND, ExecutionState.FAILED, node="a"))
     await node.finish(ran(NOW + 10 * SECOND, node="b"))
-    await node.finish(idle(NOW + 20 * SECOND, State.SKIPPED, "overlap"))
+    await node.finish(idle(NOW + 20 * SECOND, ExecutionState.SKIPPED, "overlap"))
     await node.finish(ran(NOW + 30 * SECOND))
 
     def fires(found: list[dict[str, Any]]) -> list[tuple[str, str, str | None]]:
@@ -363,6 +380,6 @@ async def test_a_run_long_after_a_time(node: ApiNode, api: TestClient) -> None:
     await create(api, schedule="@manually")
     node.now = NOW + 7200 * SECOND
     await node.finish(ran(NOW + 3000 * SECOND))
-    await node.finish(ran(NOW + 7000 * SECOND, State.FAILED))
+    await node.finish(ran(NOW + 7000 * SECOND, ExecutionState.FAILED))
     found = await explain(api, "2026-11-18T11:07:05Z", around="1")
     assert [(fire["at"], fire["state"]) for fire in found["after"]] == [("2026-11-18T11:56:40Z", "success")]

@@ -7,7 +7,7 @@ from typing import Any
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.runs.execution import Execution, State, Usage
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Usage
 from dkronpy.core.model.runs.external_runs import HostReport
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.agents.api_node import ApiNode
@@ -118,8 +118,8 @@ async def test_output_and_reports_at_the_same_time(api: TestClient, node: ApiNod
 
 async def test_a_repeated_report_of_an_old_run_changes_nothing(api: TestClient, node: ApiNode) -> None:
     await external(api)
-    old = Execution("job1", NOW - 3600 * SECOND, 1, "db1", State.SUCCESS, reported="a-1", finished=NOW)
-    lost = Execution("job1", NOW - 3000 * SECOND, 1, "db1", State.LOST, reported="b", finished=NOW)
+    old = Execution("job1", NOW - 3600 * SECOND, 1, "db1", ExecutionState.SUCCESS, reported="a-1", finished=NOW)
+    lost = Execution("job1", NOW - 3000 * SECOND, 1, "db1", ExecutionState.LOST, reported="b", finished=NOW)
     await node.history.write([old, lost], [])
     assert await put(api, {**END, "started_at": "2026-11-18T10:06:40Z"}) == old.id
     await write(api, b"late")
@@ -128,7 +128,7 @@ async def test_a_repeated_report_of_an_old_run_changes_nothing(api: TestClient, 
     assert not node.mirror.host_reports
     found = await node.history.get(*lost.key)
     assert found is not None
-    assert (found.state, len(found.replaced)) == (State.SUCCESS, 1)
+    assert (found.state, len(found.replaced)) == (ExecutionState.SUCCESS, 1)
 
 
 async def test_reports_that_are_rejected(api: TestClient, node: ApiNode) -> None:
@@ -158,7 +158,9 @@ async def test_an_external_job_can_not_be_started_here(api: TestClient) -> None:
 async def test_a_report_after_a_missed_fire_names_it(api: TestClient, node: ApiNode) -> None:
     await external(api, schedule="0 * * * *")
     fire = NOW - NOW % (3600 * SECOND)
-    missed = Execution("job1", fire, state=State.MISSED, reason="no_report", fire=fire, finished=fire + 60 * SECOND)
+    missed = Execution(
+        "job1", fire, state=ExecutionState.MISSED, reason="no_report", fire=fire, finished=fire + 60 * SECOND
+    )
     await node.history.write([missed], [])
     await put(api, BEGIN, id="before")  # no state says that a fire was missed
     await node.state("job1", last_missed=fire + 60 * SECOND)

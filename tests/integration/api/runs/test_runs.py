@@ -11,7 +11,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason, TriggerOrigin
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.alerts.kinds import NOTIFICATIONS
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
@@ -49,7 +49,7 @@ async def test_answers_name_runs_by_number_and_as_text(node: ApiNode, api: TestC
         sent = [(await anext(received))[1] for _ in range(2)]
     parents = (ParentRun("other", NOW - 7, NOW),)
     running = msgspec.structs.replace(
-        ran(NOW - 5, State.RUNNING), origin=TriggerOrigin(parents=parents), concurrency_group="db"
+        ran(NOW - 5, ExecutionState.RUNNING), origin=TriggerOrigin(parents=parents), concurrency_group="db"
     )
     await node.fly(running)
     answers = [triggered, created, sent]
@@ -104,13 +104,13 @@ async def test_a_run_from_its_trigger_to_its_end(node: ApiNode, api: TestClient)
     run = (await (await api.post("/v1/jobs/job1/run")).json())["run"]["run_id"]
     expected = {"job_name": "job1", "group": int(run), "run_id": run, "success": False}
     assert await shown(api, run) == {**expected, "state": "waiting", "executions": []}
-    waiting = Execution("job1", int(run), state=State.QUEUED, reason=Reason.OVERLAP)
+    waiting = Execution("job1", int(run), state=ExecutionState.QUEUED, reason=Reason.OVERLAP)
     await node.write(
         Delete(node.keys.trigger("job1", int(run))),
         Put(node.keys.run("job1", int(run)), encode(RunRecord((waiting,)))),
     )
     assert (await shown(api, run))["state"] == "waiting"
-    failed, again = ran(int(run), State.FAILED), ran(int(run), State.QUEUED, attempt=2)
+    failed, again = ran(int(run), ExecutionState.FAILED), ran(int(run), ExecutionState.QUEUED, attempt=2)
     await node.write(Put(node.keys.run("job1", int(run)), encode(RunRecord((failed, again)))))
     found = await shown(api, run)
     assert (found["state"], found["success"], len(found["executions"])) == ("running", False, 2)
@@ -141,7 +141,7 @@ async def test_a_run_succeeds_if_every_node_does(
 ) -> None:
     await create(api)
     for attempt, name, state, *retry_of in runs:
-        ended = ran(NOW, State(state), attempt=attempt, node=name)
+        ended = ran(NOW, ExecutionState(state), attempt=attempt, node=name)
         await node.history.write([msgspec.structs.replace(ended, retry_of="".join(retry_of))], [])
     found = await shown(api, NOW)
     assert (found["state"], found["success"], len(found["executions"])) == ("ended", expected, len(runs))

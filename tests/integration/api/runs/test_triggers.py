@@ -10,7 +10,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.api.runs import routes
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.store.contract import Delete
@@ -90,9 +90,9 @@ async def test_cancel_a_trigger(api: TestClient, node: ApiNode, cancelled: bool)
     await create(api)
     async with api.post("/v1/jobs/job1/run", json={"at": format_rfc3339(NOW + 60 * SECOND)}) as response:
         group = (await response.json())["run"]["group"]
-    outcome = Execution("job1", group, 0, "", State.SKIPPED, Reason.CANCELLED)
+    outcome = Execution("job1", group, 0, "", ExecutionState.SKIPPED, Reason.CANCELLED)
     if not cancelled:
-        outcome = Execution("job1", group, 1, "n1", State.DISPATCHED)
+        outcome = Execution("job1", group, 1, "n1", ExecutionState.DISPATCHED)
     leader = asyncio.create_task(decide(node, group, outcome))
     async with api.delete(f"/v1/jobs/job1/triggers/{group}") as response:
         if cancelled:
@@ -143,7 +143,7 @@ async def test_a_time_that_has_just_passed_means_now(node: ApiNode, api: TestCli
 async def test_an_execution_shows_its_trigger(node: ApiNode, api: TestClient) -> None:
     await create(api)
     record = TriggerRecord(NOW + 60 * SECOND, Trigger.FILE, "ann", asked=NOW, description="d", data='{"x":[1]}')
-    await node.fly(Execution("job1", NOW, 1, "n1", State.RUNNING, trigger=Trigger.FILE, origin=record.origin))
+    await node.fly(Execution("job1", NOW, 1, "n1", ExecutionState.RUNNING, trigger=Trigger.FILE, origin=record.origin))
     async with api.get("/v1/jobs/job1/executions") as response:
         (found,) = await response.json()
     told = {name: found[name] for name in found if name.startswith("trigger")}

@@ -21,7 +21,7 @@ from dkronpy.core.model.nodes.messages import (
     LeaseGrant,
     ToLeader,
 )
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.cluster.node.test_node import received
 from tests.support.faults.hanging import own_mounts
 
@@ -46,7 +46,7 @@ async def test_the_check_of_a_user_holds_up_no_other_order(tmp_path: Path) -> No
             )
             assert [ended.key[0] for ended in await received(messages, ExecutionEnded)] == ["own"]
             node.receive(KillExecution(killed.key))
-            assert (await received(messages, ExecutionEnded, 2))[1].state is State.KILLED
+            assert (await received(messages, ExecutionEnded, 2))[1].state is ExecutionState.KILLED
             outside.give_up()
             assert (await received(messages, ExecutionEnded, 3))[2].refused
         finally:

@@ -34,7 +34,7 @@ from dkronpy.core.model.nodes.messages import (
     ResultsStored,
     ToLeader,
 )
-from dkronpy.core.model.runs.execution import RECALLED_ERROR, State
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, ExecutionState
 from dkronpy.core.options.options import PluginDescription
 from tests.support.waiting import eventually
 
@@ -101,7 +101,7 @@ async def test_a_start_lease_counts_from_its_request(node: Node, clock: Clock) -
     node.receive(LeaseGrant(clock.now))
     node.receive(DispatchBatch(node.spool, (order(1),)))
     async with asyncio.timeout(30):
-        while not any(getattr(message, "state", None) is State.SUCCESS for message in messages):  # noqa: ASYNC110
+        while not any(getattr(message, "state", None) is ExecutionState.SUCCESS for message in messages):  # noqa: ASYNC110
             await asyncio.sleep(0.01)
 
 
@@ -233,7 +233,7 @@ async def test_results_follow_as_the_history_takes_them(node: Node, monkeypatch:
     monkeypatch.setattr(reporter, "MAX_BACKLOG_BYTES_IN_FLIGHT", 100_000)
     keys = [order(group).key for group in range(500)]
     for key in keys:
-        ended = ExecutionEnded(key, State.SUCCESS, 1, 2, 0, data="x" * 8000)
+        ended = ExecutionEnded(key, ExecutionState.SUCCESS, 1, 2, 0, data="x" * 8000)
         node._executions[key] = ExecutionReport(started=1, ended=ended)
     messages: list[ToLeader] = []
     node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
@@ -251,7 +251,7 @@ async def test_a_session_begins_with_small_messages_however_much_the_node_has(
     monkeypatch.setattr(node._client, "read", lambda key, offset, limit: (offset, bytes(limit)))
     keys = [order(group).key for group in range(3000)]
     for key in keys[:2000]:
-        ended = ExecutionEnded(key, State.SUCCESS, 1, 2, 0, size=8000, tail=bytes(8000))
+        ended = ExecutionEnded(key, ExecutionState.SUCCESS, 1, 2, 0, size=8000, tail=bytes(8000))
         node._executions[key] = ExecutionReport(8000, started=1, ended=ended)
     for key in keys[2000:]:
         node._executions[key] = ExecutionReport(reporter.OUTPUT_PART_BYTES, started=1)
@@ -306,7 +306,7 @@ async def test_an_order_that_has_run_before_gets_what_is_known_of_its_result(nod
     await eventually(lambda: not node._reporter._acks)
     node.receive(DispatchBatch(node.spool, (order(1),)))
     again = cast("ExecutionEnded", (await received(messages, ExecutionEnded, 3))[2])
-    assert (again.state, again.error, again.was_declined) == (State.SUCCESS, RECALLED_ERROR, False)
+    assert (again.state, again.error, again.was_declined) == (ExecutionState.SUCCESS, RECALLED_ERROR, False)
     node.receive(ResultsStored((order(1).key,)))
     assert not node._executions
 

@@ -16,7 +16,7 @@ import pytest
 
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.features.reports import receivers
 from dkronpy.features.reports.processors import fluent, syslog
 from dkronpy.features.reports.processors.result import LongOutputBuffer
@@ -54,7 +54,15 @@ class Server:
         afterwards."""
         times = {"started": NOON, "finished": NOON + 2 * SECOND}
         execution = Execution(
-            **{"job": "backup", "group": NOON, "attempt": 1, "node": "db1", "state": State.SUCCESS, **times, **fields},
+            **{
+                "job": "backup",
+                "group": NOON,
+                "attempt": 1,
+                "node": "db1",
+                "state": ExecutionState.SUCCESS,
+                **times,
+                **fields,
+            },
             output_size=len(output),
         )
         pieces = [
@@ -185,7 +193,7 @@ async def test_processors_get_the_end_of_a_long_output_if_there_is_no_room(
 async def test_says_where_output_is_missing(start: Callable[..., Server], tmp_path: Path) -> None:
     """Another server led when the output began, and the history no longer has that part."""
     output = b"0123456789abcde\n" * 40_000
-    execution = Execution("backup", NOON, 1, "db1", State.SUCCESS, output_size=len(output))
+    execution = Execution("backup", NOON, 1, "db1", ExecutionState.SUCCESS, output_size=len(output))
     server = start()
     await server.history.write([], [OutputChunk(*execution.key, 0, output[:300_000])])
     await server.run({"files": {"log_dir": f"{tmp_path}/logs"}}, output, first=300_000)
@@ -302,7 +310,9 @@ async def test_elasticsearch(start: Callable[..., Server]) -> None:
     with receiver() as server, socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))  # nobody listens
         options = {"url": f"http://127.0.0.1:{silent.getsockname()[1]}, {server.url}", "index": "jobs"}
-        execution, kept = await start().run({"elasticsearch": options}, output, state=State.FAILED, exit_code=3)
+        execution, kept = await start().run(
+            {"elasticsearch": options}, output, state=ExecutionState.FAILED, exit_code=3
+        )
         (request,) = server.requests
         assert (request.method, request.path) == ("PUT", f"/jobs/_doc/backup-{execution.id}")
         assert request.json == {
@@ -354,7 +364,7 @@ async def test_slack(start: Callable[..., Server], tmp_path: Path, caplog: pytes
         await start().run({"slack": options})
         assert not server.requests
         _, kept = await start(public_url="https://cron.example.org").run(
-            {"slack": options}, b"<!channel> ``` @here\n", group=NOON + 1, state=State.FAILED, exit_code=3
+            {"slack": options}, b"<!channel> ``` @here\n", group=NOON + 1, state=ExecutionState.FAILED, exit_code=3
         )
         (request,) = server.requests
         assert request.path == "/services/SECRET"
@@ -382,7 +392,7 @@ async def test_email(start: Callable[..., Server], tmp_path: Path) -> None:
         server = start(mail_host="127.0.0.1", mail_port=usual.port, mail_from="dkron@x.org")
         options = {"emails": "a@x.org, b@x.org", "onSuccess": "true"}
         await server.run({"email": {**options, "provider": "p1"}})
-        await server.run({"email": options}, group=NOON + 1, state=State.FAILED, error="no space left")
+        await server.run({"email": options}, group=NOON + 1, state=ExecutionState.FAILED, error="no space left")
     (mail,) = provider.mails
     assert (mail.sender, mail.receivers, mail.username) == ("cron@x.org", ["a@x.org", "b@x.org"], "me")
     assert mail.message["Subject"] == "[Staging] backup succeeded on db1"

@@ -16,7 +16,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import RECALLED_ERROR, Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, Execution, ExecutionState, OutputChunk
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
@@ -32,8 +32,8 @@ GROUP = 1_562_632_200_000_000_000
 JOB = Job("backup", 1, schedule="@manually", executor="shell", owner_email="Ops <ops@example.com>")
 
 
-def ended(state=State.SUCCESS, attempt=1, node="n1", **fields):
-    values = {"started": GROUP + 1, "finished": GROUP + 2, "exit_code": int(state is not State.SUCCESS)}
+def ended(state=ExecutionState.SUCCESS, attempt=1, node="n1", **fields):
+    values = {"started": GROUP + 1, "finished": GROUP + 2, "exit_code": int(state is not ExecutionState.SUCCESS)}
     return Execution("backup", GROUP, attempt, node, state, **{**values, **fields})
 
 
@@ -101,7 +101,7 @@ def hook(web, payload="{{.JobName}} {{.Success}} {{.Output}}"):
 
 async def test_everybody_is_told_of_failures_and_successes(web):
     with mail_server() as mail:
-        executions = [ended(), ended(State.FAILED, node="n2")]
+        executions = [ended(), ended(ExecutionState.FAILED, node="n2")]
         settings = {"mail_host": "127.0.0.1", "mail_port": mail.port, "mail_from": "dkron@example.com"}
         bench = Bench(executions, **settings, **hook(web), cronitor_endpoint=f"{web.url}/p/KEY/")
         async with running(bench):
@@ -133,7 +133,7 @@ async def test_a_job_that_says_who_is_told_gets_no_mail():
 
 
 async def test_only_the_last_attempt_is_reported(web):
-    first, other = ended(State.FAILED), ended(State.FAILED, node="n2")
+    first, other = ended(ExecutionState.FAILED), ended(ExecutionState.FAILED, node="n2")
     last = ended(attempt=2, node="n3", retry_of="n1")
     bench = Bench([first, other, last], **hook(web, "{{.NodeName}}"))
     async with running(bench):
@@ -144,7 +144,7 @@ async def test_only_the_last_attempt_is_reported(web):
 
 
 async def test_what_did_not_run_is_not_reported(web):
-    missed = Execution("backup", GROUP, state=State.MISSED, finished=GROUP)
+    missed = Execution("backup", GROUP, state=ExecutionState.MISSED, finished=GROUP)
     bench = Bench([missed], **hook(web))
     bench.add([missed])
     assert list(bench.reported) == [missed]
@@ -170,9 +170,9 @@ async def test_nothing_is_reported_twice(web):
 
 
 async def test_a_result_after_a_loss_is_reported(web):
-    bench = Bench([ended(State.LOST)], **hook(web, "{{.Success}}"))
+    bench = Bench([ended(ExecutionState.LOST)], **hook(web, "{{.Success}}"))
     async with running(bench):
-        bench.add([ended(State.LOST)])
+        bench.add([ended(ExecutionState.LOST)])
         await eventually(lambda: bench.reported)
         bench.scheduler.runs["backup", GROUP].reports_sent = frozenset([ended().key])
         bench.scheduler.runs["backup", GROUP].put(ended())
@@ -237,7 +237,7 @@ async def test_the_report_waits_for_the_whole_output(web):
 
 
 async def test_a_start_is_reported_before_the_end(web, quick):
-    running_now = Execution("backup", GROUP, 1, "n1", State.DISPATCHED)
+    running_now = Execution("backup", GROUP, 1, "n1", ExecutionState.DISPATCHED)
     settings = {"pre_webhook_endpoint": f"{web.url}/pre", "pre_webhook_payload": "{{.StartTime}} {{.FinishedAt}}"}
     bench = Bench([running_now], **settings, **hook(web))
     async with running(bench):
@@ -277,7 +277,10 @@ async def test_no_report_is_sent_after_its_settings_are_removed(web, quick):
 
 async def test_a_result_whose_details_come_later_is_reported_once(web):
     """As after a change of the leader, if the store had no room for the details."""
-    full, other = ended(State.FAILED, error="no space left"), ended(State.RUNNING, node="n2", finished=None)
+    full, other = (
+        ended(ExecutionState.FAILED, error="no space left"),
+        ended(ExecutionState.RUNNING, node="n2", finished=None),
+    )
     bench = Bench([full.without_details, other], **hook(web))
     async with running(bench):
         bench.add([full.without_details])

@@ -29,7 +29,7 @@ from dkronpy.core.model.records import (
     Sweep,
     TriggerRecord,
 )
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.core.values.differences import Difference
 from dkronpy.features.dsari.model import FileMark, SourceRecord
@@ -53,7 +53,7 @@ T = 1_795_000_000 * SECOND
 
 
 def ran(job: str, group: int, *, attempt: int = 1, **fields: object) -> Execution:
-    state = fields.pop("state", State.SUCCESS)
+    state = fields.pop("state", ExecutionState.SUCCESS)
     fire = fields.pop("fire", group)
     return Execution(job, group, attempt, "n1", state, fire=fire, finished=group + 5, output_size=3, **fields)  # type: ignore[arg-type]
 
@@ -62,7 +62,7 @@ VALUES: dict[str, object] = {
     "jobs/tick": Job("tick", T - 500 * SECOND, schedule="@every 10s", executor="shell"),
     "jobs/child": Job("child", T - 500 * SECOND, parent_job="tick", executor="shell"),
     "jobs/ext": Job("ext", T - 500 * SECOND, schedule="@every 10s", executor="external"),
-    f"runs/ext/{T:020d}": RunRecord((Execution("ext", T, state=State.QUEUED, reason="no_report", fire=T),)),
+    f"runs/ext/{T:020d}": RunRecord((Execution("ext", T, state=ExecutionState.QUEUED, reason="no_report", fire=T),)),
     "states/tick": JobState(
         adopted=T - 500 * SECOND,
         success_count=5,
@@ -71,7 +71,9 @@ VALUES: dict[str, object] = {
         figures=RunStatistics(3, 5, observed=5),
     ),
     "edits/tick/1": Edit(T - 500 * SECOND, "someone", Job("tick", T - 500 * SECOND)),
-    f"runs/tick/{T - 10 * SECOND:020d}": RunRecord((Execution("tick", T - 10 * SECOND, 1, "n1", State.RUNNING),)),
+    f"runs/tick/{T - 10 * SECOND:020d}": RunRecord(
+        (Execution("tick", T - 10 * SECOND, 1, "n1", ExecutionState.RUNNING),)
+    ),
     f"runs/tick/{T - 20 * SECOND:020d}": RunRecord((ran("tick", T - 20 * SECOND),)),
     f"triggers/child/{T + 7:020d}": TriggerRecord(T + 7, by="someone"),
     "drains/n9": Drain(5, "someone"),

@@ -13,7 +13,7 @@ import asyncmy
 import asyncpg
 import pytest
 
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mysql.history import MysqlHistory, connect_options
 from dkronpy.storage.history.postgresql.history import PostgresHistory
@@ -238,7 +238,7 @@ def path(tmp_path: Path) -> Path:
     return tmp_path / "history.db"
 
 
-def ran(job: str, group: int, state: State = State.SUCCESS, **fields: Any) -> Execution:
+def ran(job: str, group: int, state: ExecutionState = ExecutionState.SUCCESS, **fields: Any) -> Execution:
     """Return an execution of `job`. If final, it finished a second after its group."""
     fields = {"attempt": 1, "node": "n1", "fire": group, **fields}
     if state.is_final:
@@ -246,7 +246,9 @@ def ran(job: str, group: int, state: State = State.SUCCESS, **fields: Any) -> Ex
     return Execution(job=job, group=group, state=state, **fields)
 
 
-def idle(job: str, group: int, reason: str = "overlap", state: State = State.SKIPPED, **fields: Any) -> Execution:
+def idle(
+    job: str, group: int, reason: str = "overlap", state: ExecutionState = ExecutionState.SKIPPED, **fields: Any
+) -> Execution:
     """Return a fire of `job` that did not run."""
     return Execution(job=job, group=group, state=state, reason=reason, fire=group, decided=group, **fields)
 

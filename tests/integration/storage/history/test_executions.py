@@ -8,7 +8,7 @@ import itertools
 import msgspec
 import pytest
 
-from dkronpy.core.model.runs.execution import RECALLED_ERROR, Execution, State, Trigger
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, Execution, ExecutionState, Trigger
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, History, decode_cursor
 from dkronpy.storage.history.rules import ENDED_STATES
 from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, piece, ran
@@ -18,7 +18,7 @@ FULL_RECORD = Execution(
     group=T0,
     attempt=2,
     node="node-1",
-    state=State.FAILED,
+    state=ExecutionState.FAILED,
     reason="",
     trigger=Trigger.MANUAL,
     fire=T0,
@@ -85,37 +85,45 @@ async def test_the_key_has_four_parts(history: History) -> None:
 
 
 async def test_a_recalled_result_replaces_a_loss_but_not_the_whole_result(history: History) -> None:
-    whole, lost = ran("whole", T0, State.SUCCESS), ran("lost", T0, State.LOST)
+    whole, lost = ran("whole", T0, ExecutionState.SUCCESS), ran("lost", T0, ExecutionState.LOST)
     await history.write([whole, lost], [])
-    recalled = [ran(job, T0, State.SUCCESS, error=RECALLED_ERROR) for job in ("whole", "lost")]
+    recalled = [ran(job, T0, ExecutionState.SUCCESS, error=RECALLED_ERROR) for job in ("whole", "lost")]
     await history.write(recalled, [])
     assert [await history.get(*each.key) for each in recalled] == [whole, recalled[1]]
 
 
 async def test_a_final_state_is_not_replaced_by_an_earlier_one(history: History) -> None:
     kept: list[Execution] = []
-    pairs = [*itertools.product(State, State)]
+    pairs = [*itertools.product(ExecutionState, ExecutionState)]
     first = [ran(f"{old}-{new}", T0, old, error="first") for old, new in pairs]
     second = [ran(f"{old}-{new}", T0, new, error="second") for old, new in pairs]
     await history.write(first, [])
     await history.write(second, [])
     for (old, new), before, after in zip(pairs, first, second, strict=True):
-        loses = old.is_final and (not new.is_final or (new is State.LOST and old is not State.LOST))
+        loses = old.is_final and (not new.is_final or (new is ExecutionState.LOST and old is not ExecutionState.LOST))
         kept.append(before if loses else after)
         assert await history.get(*before.key) == kept[-1]
-    for state in State:
+    for state in ExecutionState:
         found = (await history.query(ExecutionQuery(states=frozenset({state})), limit=len(pairs))).executions
         assert found == tuple(in_order([execution for execution in kept if execution.state is state]))
 
 
 async def test_the_last_record_of_a_write_wins(history: History) -> None:
-    await history.write([ran("a", T0, State.RUNNING), ran("a", T0, State.LOST), ran("a", T0, State.FAILED)], [])
-    assert [e.state for e in (await history.query(ExecutionQuery())).executions] == [State.FAILED]
+    await history.write(
+        [ran("a", T0, ExecutionState.RUNNING), ran("a", T0, ExecutionState.LOST), ran("a", T0, ExecutionState.FAILED)],
+        [],
+    )
+    assert [e.state for e in (await history.query(ExecutionQuery())).executions] == [ExecutionState.FAILED]
     assert await history.daily_counts(1, today="2023-11-14") == [DayCount("2023-11-14", 0, 1)]
 
 
 async def test_repeating_a_write_changes_nothing(history: History) -> None:
-    written = [ran("a", T0), ran("a", T0 + 1, State.LOST), idle("a", T0 + 2), ran("b", T0, State.RUNNING)]
+    written = [
+        ran("a", T0),
+        ran("a", T0 + 1, ExecutionState.LOST),
+        idle("a", T0 + 2),
+        ran("b", T0, ExecutionState.RUNNING),
+    ]
     await history.write(written, [])
     stats = await history.daily_counts(3, today="2023-11-15")
     await history.write(written, [])
@@ -127,20 +135,22 @@ async def test_repeating_a_write_changes_nothing(history: History) -> None:
 
 
 async def test_every_query_is_sorted_and_paged(history: History) -> None:
-    states = itertools.cycle((State.SUCCESS, State.FAILED, State.SUCCESS, State.KILLED))
+    states = itertools.cycle(
+        (ExecutionState.SUCCESS, ExecutionState.FAILED, ExecutionState.SUCCESS, ExecutionState.KILLED)
+    )
     written = [
         ran(job, T0 + group, next(states), attempt=attempt, node=node)
         for job, group, attempt, node in itertools.product(("a", "a-b", "b"), range(4), (1, 2), ("n1", "n2", "n3"))
     ]
-    written += [idle(job, T0 + group, state=State.MISSED) for job in ("a", "b") for group in (4, 5)]
+    written += [idle(job, T0 + group, state=ExecutionState.MISSED) for job in ("a", "b") for group in (4, 5)]
     await history.write(written[::-1], [])
     conditions = itertools.product(
         (None, "a", "b"),
         (None, T0 + 2),
         (
             None,
-            frozenset({State.SUCCESS}),
-            frozenset({State.FAILED, State.MISSED, State.RUNNING}),
+            frozenset({ExecutionState.SUCCESS}),
+            frozenset({ExecutionState.FAILED, ExecutionState.MISSED, ExecutionState.RUNNING}),
             frozenset(ENDED_STATES),
         ),
         (None, "n2", ""),
@@ -227,7 +237,7 @@ async def test_rejects_a_page_size_of_zero(history: History) -> None:
 async def test_a_write_with_new_and_known_records_counts_each_once(history: History) -> None:
     """One write can contain new, repeated, replacing and rejected records."""
     runs = [ran("a", T0 + n) for n in range(5)]
-    lost = [msgspec.structs.replace(run, state=State.LOST) for run in runs]
+    lost = [msgspec.structs.replace(run, state=ExecutionState.LOST) for run in runs]
     await history.write([runs[0], lost[1]], [piece(runs[0], 0, b"first"), piece(runs[1], 4, b"late")])
     await history.write(
         [lost[0], runs[1], lost[2], runs[2], runs[3], lost[3], runs[4], runs[4]],
@@ -243,11 +253,11 @@ async def test_a_write_with_new_and_known_records_counts_each_once(history: Hist
 async def test_daily_counts_use_the_day_an_execution_finished(history: History) -> None:
     today = "2023-11-14"
     midnight = (T0 // DAY + 1) * DAY
-    finals = [state for state in State if state.is_final]
+    finals = [state for state in ExecutionState if state.is_final]
     await history.write([ran("a", T0 + n, state) for n, state in enumerate(finals)], [])
     assert await history.daily_counts(1, today=today) == [DayCount(today, 1, 4)]
     await history.write([ran("b", T0, finished=midnight - 1), ran("b", T0 + 1, finished=midnight)], [])
-    await history.write([ran("b", T0 + 2, State.RUNNING), idle("b", T0 + 3)], [])
+    await history.write([ran("b", T0 + 2, ExecutionState.RUNNING), idle("b", T0 + 3)], [])
     assert await history.daily_counts(4, today="2023-11-15") == [
         DayCount("2023-11-12", 0, 0),
         DayCount("2023-11-13", 0, 0),
@@ -263,13 +273,13 @@ async def test_daily_counts_use_the_day_an_execution_finished(history: History) 
 async def test_daily_counts_of_some_jobs(history: History) -> None:
     midnight = (T0 // DAY + 1) * DAY
     ends = (
-        (T0, State.SUCCESS),
-        (midnight - 1, State.FAILED),
-        (midnight, State.LOST),
-        (midnight + DAY - 1, State.SUCCESS),
+        (T0, ExecutionState.SUCCESS),
+        (midnight - 1, ExecutionState.FAILED),
+        (midnight, ExecutionState.LOST),
+        (midnight + DAY - 1, ExecutionState.SUCCESS),
     )
     runs = [ran(job, T0 + n, state, finished=end) for job in "abc" for n, (end, state) in enumerate(ends)]
-    await history.write([*runs, ran("a", T0 + 9, State.RUNNING), idle("a", T0 + 10)], [])
+    await history.write([*runs, ran("a", T0 + 9, ExecutionState.RUNNING), idle("a", T0 + 10)], [])
     days = {"today": "2023-11-15", "jobs": frozenset({"a", "b", "none"})}
     both = [DayCount("2023-11-14", 2, 2), DayCount("2023-11-15", 2, 2)]
     assert await history.daily_counts(3, **days) == [DayCount("2023-11-13", 0, 0), *both]
@@ -281,13 +291,13 @@ async def test_daily_counts_of_some_jobs(history: History) -> None:
 
 
 async def test_a_late_result_corrects_the_daily_count_of_a_lost_run(history: History) -> None:
-    lost = ran("a", T0, State.LOST, finished=T0)
+    lost = ran("a", T0, ExecutionState.LOST, finished=T0)
     await history.write([lost], [])
     assert await history.daily_counts(2, today="2023-11-15") == [
         DayCount("2023-11-14", 0, 1),
         DayCount("2023-11-15", 0, 0),
     ]
-    await history.write([msgspec.structs.replace(lost, state=State.SUCCESS, finished=T0 + DAY)], [])
+    await history.write([msgspec.structs.replace(lost, state=ExecutionState.SUCCESS, finished=T0 + DAY)], [])
     corrected = [DayCount("2023-11-14", 0, 0), DayCount("2023-11-15", 1, 0)]
     assert await history.daily_counts(2, today="2023-11-15") == corrected
     await history.write([lost], [])
@@ -313,7 +323,9 @@ async def test_deletes_one_job_up_to_a_time(history: History) -> None:
 async def test_deletes_cancelled_triggers_with_their_job(history: History) -> None:
     """Executions of a later job with the same name are kept."""
     later = T0 + DAY
-    cancelled = [Execution("a", later + n, state=State.SKIPPED, decided=T0 + n, finished=T0 + n) for n in range(4)]
+    cancelled = [
+        Execution("a", later + n, state=ExecutionState.SKIPPED, decided=T0 + n, finished=T0 + n) for n in range(4)
+    ]
     await history.write([*cancelled, ran("a", later), ran("a", T0)], [])
     assert await history.delete("a", until=T0 + 2) == 3
     assert [(e.group - later, e.attempt) for e in (await history.query(ExecutionQuery(job="a"))).executions] == [

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import ExecutionQuery, RetentionPolicy
 from tests.integration.storage.history.conftest import T0, ran
 
@@ -27,10 +27,10 @@ async def test_finds_runs_by_external_id(history: History) -> None:
 
 
 async def test_a_run_that_changes_or_goes(history: History) -> None:
-    running = ran("a", T0, State.RUNNING, reported=UUID)
+    running = ran("a", T0, ExecutionState.RUNNING, reported=UUID)
     await history.write([running], [])
     assert await history.find_by_external_id(UUID) == [running]
-    over = msgspec.structs.replace(running, state=State.SUCCESS, finished=T0 + 5)
+    over = msgspec.structs.replace(running, state=ExecutionState.SUCCESS, finished=T0 + 5)
     await history.write([over], [])
     assert await history.find_by_external_id(UUID) == [over]
     await history.rewrite("a", {over.key: None})

@@ -9,7 +9,7 @@ import msgspec
 
 from dkronpy.cluster.leader.history_writer import MAX_BATCH_ITEMS, HistoryWriter
 from dkronpy.core.model.nodes.messages import ExecutionStatus, Inventory
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.results import OUT_OF_CONTACT_ERROR, mark_lost
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import ExecutionQuery, History
@@ -37,12 +37,12 @@ async def test_only_what_certainly_never_started_becomes_missed(history: History
     writer.add_inventory("n1", Inventory("spool", (ExecutionStatus(uncertain[0].key, None, 0),)), 100)
     running = asyncio.create_task(writer.run())
     async with asyncio.timeout(60):
-        while await history.count(ExecutionQuery(states=frozenset({State.MISSED}))) < len(unstarted):  # noqa: ASYNC110
+        while await history.count(ExecutionQuery(states=frozenset({ExecutionState.MISSED}))) < len(unstarted):  # noqa: ASYNC110
             await asyncio.sleep(0.01)
     running.cancel()
     await asyncio.wait([running])
 
-    still_lost = await history.query(ExecutionQuery(states=frozenset({State.LOST})))
+    still_lost = await history.query(ExecutionQuery(states=frozenset({ExecutionState.LOST})))
     assert {execution.job for execution in still_lost.executions} == {execution.job for execution in uncertain}
     missed = await history.get(*unstarted[0].key)
     assert missed is not None

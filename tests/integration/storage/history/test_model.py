@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, RetentionPolicy
 from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, ran
 from tests.support.storage.memory_history import MemoryHistory
@@ -57,7 +57,7 @@ runs = st.builds(
     ran,
     jobs,
     groups,
-    st.sampled_from([state for state in State if state.may_have_run]),
+    st.sampled_from([state for state in ExecutionState if state.may_have_run]),
     attempt=st.integers(1, 2),
     node=nodes,
     finished=st.integers(-1, 1).map(lambda days: T0 + days * DAY),
@@ -68,7 +68,7 @@ idles = st.builds(
     jobs,
     groups,
     st.sampled_from(["overlap", "paused"]),
-    st.sampled_from([State.SKIPPED, State.MISSED]),
+    st.sampled_from([ExecutionState.SKIPPED, ExecutionState.MISSED]),
 )
 
 
@@ -126,7 +126,7 @@ async def check(history: History, writes: Sequence[Write]) -> None:
     for e in records.values():
         if e.state.is_final and e.state.may_have_run:
             day = {T0 - DAY: "2023-11-13", T0: "2023-11-14", T0 + DAY: "2023-11-15"}[e.finished or 0]
-            days[day][e.state is not State.SUCCESS] += 1
+            days[day][e.state is not ExecutionState.SUCCESS] += 1
     dates = ("2023-11-13", "2023-11-14", "2023-11-15")
     assert await history.daily_counts(3, today=dates[-1]) == [DayCount(date, *days[date]) for date in dates]
     for key, held in output.items():

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import StoredOutput
 from tests.integration.storage.history.conftest import T0, piece, ran
 
@@ -73,5 +73,5 @@ async def test_a_deleted_run_leaves_nothing_behind(history: History) -> None:
     await history.replace_output(*RUN.key, NOTE, size=30)
     await history.delete("a", until=T0)
     assert await history.read_output(*RUN.key) == StoredOutput(0, b"", 0)
-    await history.write([ran("a", T0, State.FAILED)], [piece(RUN, 0, b"new")])
+    await history.write([ran("a", T0, ExecutionState.FAILED)], [piece(RUN, 0, b"new")])
     assert await history.read_output(*RUN.key) == StoredOutput(0, b"new", 3)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from dkronpy.core.model.retention import JobRetention, retention_overrides
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.fields import parse_document
 from dkronpy.storage.history.contract import NO_OVERRIDES, DayCount, ExecutionQuery, History, RetentionPolicy
 from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, piece, ran
@@ -42,7 +42,9 @@ async def kept(history: History, job: str) -> list[int]:
     return [e.group - T0 for e in (await history.query(ExecutionQuery(job=job), limit=10_000)).executions]
 
 
-def summary(first: int, last: int, count: int, reason: str = "overlap", state: State = State.SKIPPED) -> Execution:
+def summary(
+    first: int, last: int, count: int, reason: str = "overlap", state: ExecutionState = ExecutionState.SKIPPED
+) -> Execution:
     """Return the merged record of `count` fires that did not run."""
     return idle("a", T0 + first, reason, state, last=T0 + last, count=count)
 
@@ -94,7 +96,7 @@ async def test_runs_and_skipped_fires_have_separate_limits(history: History) -> 
     await history.write([ran("a", T0 + 2 * n) for n in range(6)], [])
     await history.write([idle("a", T0 + 2 * n + 1, f"reason{n}") for n in range(6)], [])
     await prune(history, 4)
-    assert await history.count(ExecutionQuery(states=frozenset({State.SUCCESS}))) == 4
+    assert await history.count(ExecutionQuery(states=frozenset({ExecutionState.SUCCESS}))) == 4
     # The reasons differ, so nothing can be merged.
     assert await kept(history, "a") == [11, 10, 9, 8, 7, 6, 5, 4, 3, 1]
 
@@ -116,7 +118,7 @@ async def test_old_skipped_fires_are_merged(history: History) -> None:
 async def test_only_fires_with_the_same_reason_and_state_are_merged(history: History) -> None:
     fires = [idle("a", T0 + n, "overlap") for n in range(3)]
     fires += [idle("a", T0 + n, "paused") for n in range(3, 5)]
-    fires += [idle("a", T0 + n, "paused", State.MISSED) for n in range(5, 8)]
+    fires += [idle("a", T0 + n, "paused", ExecutionState.MISSED) for n in range(5, 8)]
     fires += [idle("a", T0 + n, "overlap") for n in range(8, 10)]
     await history.write(fires, [])
     await prune(history, 0)
@@ -126,7 +128,7 @@ async def test_only_fires_with_the_same_reason_and_state_are_merged(history: His
         (3, 4, 2, "paused", "skipped"),
         (0, 2, 3, "overlap", "skipped"),
     ]
-    assert await history.count(ExecutionQuery(states=frozenset({State.SKIPPED}))) == 3
+    assert await history.count(ExecutionQuery(states=frozenset({ExecutionState.SKIPPED}))) == 3
 
 
 async def test_fires_are_not_merged_across_a_run_until_it_is_pruned(history: History) -> None:
@@ -227,8 +229,8 @@ async def test_prunes_by_age(history: History) -> None:
     runs = [
         ran("a", T0, finished=NOW - DAY - 1),
         ran("a", T0 + 1, finished=NOW - DAY),
-        ran("a", T0 + 2, State.RUNNING),
-        ran("b", T0 - DAY, State.LOST, finished=NOW - 1),
+        ran("a", T0 + 2, ExecutionState.RUNNING),
+        ran("b", T0 - DAY, ExecutionState.LOST, finished=NOW - 1),
         ran("b", T0 - 1, finished=T0 - 1),
     ]
     await history.write([*runs, idle("a", T0 - 5), summary(-9, 9, 3, "paused")], [])
@@ -264,7 +266,7 @@ async def test_limits_still_hold_after_deletes_and_replacements(history: History
     await history.write([ran("a", T0 + n, node=node) for n in range(10) for node in ("n1", "n2")], [])
     await history.write([idle("a", T0 + 100 + n) for n in range(10)], [])
     await history.delete("a", until=T0 + 4)
-    await history.write([ran("a", T0 + 9, State.FAILED, node="n3")], [])
+    await history.write([ran("a", T0 + 9, ExecutionState.FAILED, node="n3")], [])
     await prune(history, 5)
     assert await kept(history, "a") == [
         *range(109, 104, -1),
@@ -278,7 +280,7 @@ async def test_limits_still_hold_after_deletes_and_replacements(history: History
 
 
 async def test_a_queued_fire_that_did_not_run_counts_as_skipped(history: History) -> None:
-    queued = Execution(job="a", group=T0, state=State.QUEUED)
+    queued = Execution(job="a", group=T0, state=ExecutionState.QUEUED)
     await history.write([queued, ran("a", T0 + 1), ran("a", T0 + 2)], [])
     await history.write([idle("a", T0), idle("a", T0 + 3)], [])
     await prune(history, 2)
@@ -293,7 +295,7 @@ async def test_a_queued_fire_that_did_not_run_counts_as_skipped(history: History
 
 async def test_queued_fires_that_did_not_run_are_merged(history: History) -> None:
     await prune(history)
-    await history.write([Execution(job="a", group=T0 + n, state=State.QUEUED) for n in range(4)], [])
+    await history.write([Execution(job="a", group=T0 + n, state=ExecutionState.QUEUED) for n in range(4)], [])
     await history.write([idle("a", T0 + n) for n in range(4)], [])
     await prune(history, 1)
     assert await gists(history) == [(3, 3, 1, "overlap", "skipped"), (0, 2, 3, "overlap", "skipped")]
@@ -309,7 +311,7 @@ async def test_prunes_records_written_before_a_restart(make: Make) -> None:
 
 
 async def test_failures_have_their_own_limits(history: History) -> None:
-    runs = [ran("a", T0 + n, State.FAILED if n % 2 else State.SUCCESS) for n in range(20)]
+    runs = [ran("a", T0 + n, ExecutionState.FAILED if n % 2 else ExecutionState.SUCCESS) for n in range(20)]
     await history.write(runs, [])
     await prune(history, RetentionPolicy(4, failed_count=6))
     assert await kept(history, "a") == [19, 18, 17, 16, 15, 13, 11, 9]
@@ -340,7 +342,7 @@ async def test_a_job_can_have_its_own_limits(history: History) -> None:
 
 
 async def test_a_job_can_have_no_limits(history: History) -> None:
-    states = [State.SUCCESS, State.FAILED]
+    states = [ExecutionState.SUCCESS, ExecutionState.FAILED]
     await history.write([ran("a", T0 + n, states[n % 2], output_size=100) for n in range(9)], [])
     await prune(history, RetentionPolicy(1, 1, 1, 1, 1), {"a": RetentionPolicy(**retention_overrides(UNLIMITED))})
     assert len(await kept(history, "a")) == 9

@@ -12,7 +12,7 @@ import asyncmy
 import msgspec
 import pytest
 
-from dkronpy.core.model.runs.execution import Execution, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger, TriggerOrigin
 from dkronpy.storage.history.mysql.history import MysqlHistory
 from dkronpy.storage.history.postgresql.history import PostgresHistory
 from dkronpy.storage.history.sqlite.history import SqliteHistory
@@ -61,7 +61,7 @@ def time_of(value: Any) -> datetime | None:
 RUNS = [
     ran("a", T0 + 2 * SECOND, started=T0 + 2 * SECOND + 250_000_000, exit_code=0, output_size=4),
     ran(
-        "a", T0 + SECOND, State.FAILED, node="", attempt=2, trigger=Trigger.MANUAL, exit_code=3, started=T0 + SECOND,
+        "a", T0 + SECOND, ExecutionState.FAILED, node="", attempt=2, trigger=Trigger.MANUAL, exit_code=3, started=T0 + SECOND,
         finished=T0 + 91 * SECOND, error="a NUL: \0", origin=TriggerOrigin(by="ann", type="deploy"), reported="u-1",
     ),
     idle("a", T0),
@@ -71,7 +71,7 @@ RUNS = [
 @pytest.mark.parametrize("make_database", ["sqlite", "postgresql", "mariadb"], indirect=True)
 async def test_shows_every_run(make_database: Make) -> None:
     async with make_database() as history:
-        await history.write([*RUNS, ran("b", T0, State.RUNNING)], [piece(RUNS[0], 0, "é\n".encode())])
+        await history.write([*RUNS, ran("b", T0, ExecutionState.RUNNING)], [piece(RUNS[0], 0, "é\n".encode())])
         found = await rows(history, f"SELECT {', '.join(COLUMNS)} FROM runs WHERE job = 'a' ORDER BY run_id DESC")
         shown = [dict(zip(COLUMNS, row, strict=True)) for row in found]
         times = [[time_of(row.pop(name)) for name in TIMES] for row in shown]

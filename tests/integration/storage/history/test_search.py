@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.core.model.runs.execution import State, Trigger
+from dkronpy.core.model.runs.execution import ExecutionState, Trigger
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.search import SearchCriteria, search
 from tests.integration.storage.history.conftest import SECOND, T0, piece, ran
@@ -45,7 +45,7 @@ async def test_search_criteria(history: History) -> None:
         ran(
             ("a", "a-b")[n % 2],
             T0 + n,
-            State.FAILED if n % 3 else State.SUCCESS,
+            ExecutionState.FAILED if n % 3 else ExecutionState.SUCCESS,
             node=f"n{n % 4}",
             exit_code=n % 3,
             trigger=triggers[n % 3],
@@ -66,7 +66,7 @@ async def test_search_criteria(history: History) -> None:
     assert await groups(history, text="%_") == []
     both = await groups(history, ExecutionQuery(job="a", node="n2"), text="Straße", exit_codes=frozenset({0, 2}))
     assert both == [n for n in everything if n % 5 == 0 and n % 4 == 2 and n % 3 != 1]
-    failed = ExecutionQuery(states=frozenset({State.FAILED}), since=T0 + 10, until=T0 + 20)
+    failed = ExecutionQuery(states=frozenset({ExecutionState.FAILED}), since=T0 + 10, until=T0 + 20)
     assert await groups(history, failed, text="line 1") == [n for n in range(20, 9, -1) if n % 3 and n != 20]
 
 
@@ -96,7 +96,9 @@ async def test_search_examines_a_few_executions_per_call(history: History, monke
     runs = [
         ran(job, T0 + n, state, node=node, output_size=9)
         for n, job, (node, state) in product(
-            range(3), ("a", "b"), (("n1", State.SUCCESS), ("n2", State.FAILED), ("n3", State.LOST))
+            range(3),
+            ("a", "b"),
+            (("n1", ExecutionState.SUCCESS), ("n2", ExecutionState.FAILED), ("n3", ExecutionState.LOST)),
         )
     ]
     large = ran("a", T0 + 9, node="n1", output_size=40_000)
@@ -106,7 +108,7 @@ async def test_search_examines_a_few_executions_per_call(history: History, monke
         ExecutionQuery(),
         ExecutionQuery(job="a"),
         ExecutionQuery(node="n1"),
-        ExecutionQuery(states=frozenset({State.LOST, State.SUCCESS})),
+        ExecutionQuery(states=frozenset({ExecutionState.LOST, ExecutionState.SUCCESS})),
     ):
         expected = [e for e in (await history.query(query)).executions if e in runs[::2] or e == large]
         assert await groups(history, query, text="text", limit=2) == [e.group - T0 for e in expected]
@@ -115,6 +117,6 @@ async def test_search_examines_a_few_executions_per_call(history: History, monke
 
 
 async def test_search_includes_running_executions(history: History) -> None:
-    running = ran("a", T0, State.RUNNING)
+    running = ran("a", T0, ExecutionState.RUNNING)
     await history.write([running], [piece(running, 0, b"so far")])
     assert await groups(history, text="so far") == [0]

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import (
     ExecutionQuery,
     PagePosition,
@@ -112,7 +112,7 @@ async def test_finds_what_a_plain_search_finds(history: History, seed: int) -> N
         chunks = []
         new: list[Execution] = []
         for _ in range(rng.randrange(1, 4) if step else 50):
-            states = State.SUCCESS, State.FAILED
+            states = ExecutionState.SUCCESS, ExecutionState.FAILED
             run = ran(rng.choice("ab"), T0 + rng.randrange(60 + step), rng.choice(states), output_size=1)
             if run.key not in runs:
                 runs[run.key] = run
@@ -131,7 +131,7 @@ async def test_finds_what_a_plain_search_finds(history: History, seed: int) -> N
         for chunk in chunks[:3]:
             query = ExecutionQuery(
                 job=rng.choice((None, chunk.job)),
-                states=rng.choice((None, None, frozenset({State.FAILED}))),
+                states=rng.choice((None, None, frozenset({ExecutionState.FAILED}))),
                 since=rng.choice((None, T0 + 10)),
                 until=rng.choice((None, T0 + 40)),
                 jobs=rng.choice((None, frozenset({"b", "c"}))),

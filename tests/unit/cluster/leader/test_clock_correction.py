@@ -14,7 +14,7 @@ from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevisi
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Pause, RunRecord
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.timing.clock_correction import REWIND_MARGIN_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.values.units import SECOND
@@ -28,7 +28,9 @@ DAY = 86_400 * SECOND
 
 def missed(fire: int, last: int = 0, count: int = 1) -> Execution:
     late = Reason.OUTSIDE_WINDOW
-    return Execution("busy", fire, state=State.MISSED, reason=late, fire=fire, finished=fire, last=last, count=count)
+    return Execution(
+        "busy", fire, state=ExecutionState.MISSED, reason=late, fire=fire, finished=fire, last=last, count=count
+    )
 
 
 async def write(resources: LeaderResources, **records: object) -> None:
@@ -64,7 +66,9 @@ async def test_corrects_a_job_that_ran_every_second_for_a_day() -> None:
             },
         )
         spans_now = missed(now - 1000 * SECOND, last=now + 2000 * SECOND, count=3001)
-        between = Execution("busy", now - 900 * SECOND, 1, "n1", State.SUCCESS, fire=now - 900 * SECOND, finished=now)
+        between = Execution(
+            "busy", now - 900 * SECOND, 1, "n1", ExecutionState.SUCCESS, fire=now - 900 * SECOND, finished=now
+        )
         await resources.history.write([spans_now, between, missed(now + 3000 * SECOND)], [])
 
         await correction.run()
@@ -147,7 +151,9 @@ async def test_corrects_runs_on_hundreds_of_nodes() -> None:
         await write(resources, **{keys.job("fleet"): job, keys.state("fleet"): JobState(adopted=now - DAY)})
         fires = range(now + DAY, now + DAY + 5 * 60 * SECOND, 60 * SECOND)
         for fire in fires:
-            retries = [Execution("fleet", fire, 2, f"n{n}", State.QUEUED, fire=fire, decided=fire) for n in range(700)]
+            retries = [
+                Execution("fleet", fire, 2, f"n{n}", ExecutionState.QUEUED, fire=fire, decided=fire) for n in range(700)
+            ]
             await write(resources, **{keys.run("fleet", fire): RunRecord(tuple(retries))})
         await write(resources, **{keys.cursor(): Cursor(now + DAY + 3600 * SECOND, "fleet", 9000)})
         async with asyncio.timeout(20):

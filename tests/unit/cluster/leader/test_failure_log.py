@@ -8,27 +8,27 @@ import pytest
 
 from dkronpy.cluster.leader import failure_log
 from dkronpy.cluster.leader.failure_log import MAX_LINES_PER_INTERVAL, MAX_LINES_PER_JOB, FailureLog
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from tests.support.mentions import Mentions
 
 S = 1_000_000_000
 
 
 def failed(job: str, group: int = 1) -> Execution:
-    return Execution(job, group, 1, "n1", State.FAILED, started=S, finished=3 * S + S // 2 + 1, exit_code=7)
+    return Execution(job, group, 1, "n1", ExecutionState.FAILED, started=S, finished=3 * S + S // 2 + 1, exit_code=7)
 
 
 async def test_each_failure_has_a_line(caplog: pytest.LogCaptureFixture) -> None:
     FailureLog().add(
         [
             failed("a"),
-            Execution("b", 1, 1, "n1", State.SUCCESS, started=S, finished=2 * S, exit_code=0),
-            Execution("c", 1, 2, "n2", State.LOST, started=S, finished=90 * S, error="its node was gone"),
-            Execution("d", 1, 1, "n1", State.FAILED, error="command not found"),
-            Execution("e", 1, state=State.MISSED, reason="outside_window", count=12, last=12),
-            Execution("e", 2, 1, "n3", State.MISSED, reason="no_target", error="n3 was away"),
-            Execution("f", 1, state=State.SKIPPED, reason="overlap"),
-            Execution("g", 1, state=State.SKIPPED, reason="no_target"),
+            Execution("b", 1, 1, "n1", ExecutionState.SUCCESS, started=S, finished=2 * S, exit_code=0),
+            Execution("c", 1, 2, "n2", ExecutionState.LOST, started=S, finished=90 * S, error="its node was gone"),
+            Execution("d", 1, 1, "n1", ExecutionState.FAILED, error="command not found"),
+            Execution("e", 1, state=ExecutionState.MISSED, reason="outside_window", count=12, last=12),
+            Execution("e", 2, 1, "n3", ExecutionState.MISSED, reason="no_target", error="n3 was away"),
+            Execution("f", 1, state=ExecutionState.SKIPPED, reason="overlap"),
+            Execution("g", 1, state=ExecutionState.SKIPPED, reason="no_target"),
         ]
     )
     told = [(record.job, record.execution, record.getMessage()) for record in caplog.records]  # type: ignore[attr-defined]

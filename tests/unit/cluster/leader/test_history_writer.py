@@ -11,7 +11,7 @@ import pytest
 
 from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
 from dkronpy.core.model.nodes.messages import ExecutionEnded
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.planner.results import mark_lost
 from dkronpy.storage.catalog.output_feed import OutputFeed
@@ -26,16 +26,20 @@ from tests.support.storage.memory_store import MemoryStore
 async def test_a_late_result_replaces_a_loss_that_is_already_in_the_history() -> None:
     history = MemoryHistory()
     await history.open()
-    gone = Execution("job", 5, 1, "n1", State.LOST, fire=5, finished=90, error="its node was gone")
+    gone = Execution("job", 5, 1, "n1", ExecutionState.LOST, fire=5, finished=90, error="its node was gone")
     await history.write([gone], [])
     stored = asyncio.Queue[StoredBatch]()
     writer = HistoryWriter(history, OutputFeed(), stored.put_nowait, AsyncMock())
-    writer.add_late_report(ExecutionEnded(gone.key, State.SUCCESS, 6, 50, 0, data='{"a":1}'))
+    writer.add_late_report(ExecutionEnded(gone.key, ExecutionState.SUCCESS, 6, 50, 0, data='{"a":1}'))
     running = asyncio.create_task(writer.run())
     assert (await asyncio.wait_for(stored.get(), 10)).reported == [gone.key]
     found = await history.get(*gone.key)
     assert found is not None
-    assert (found.state, found.finished, found.replaced) == (State.SUCCESS, 50, (Mentions("lost at 90: … gone"),))
+    assert (found.state, found.finished, found.replaced) == (
+        ExecutionState.SUCCESS,
+        50,
+        (Mentions("lost at 90: … gone"),),
+    )
     running.cancel()
     await asyncio.wait([running])
 
@@ -45,13 +49,13 @@ async def test_a_late_result_of_a_check_sets_its_status(check: bool) -> None:
     history = MemoryHistory()
     await history.open()
     given_up = mark_lost(
-        Execution("job", 5, 1, "n1", State.RUNNING, spool="s"), 90, "its node was gone", job_is_check=check
+        Execution("job", 5, 1, "n1", ExecutionState.RUNNING, spool="s"), 90, "its node was gone", job_is_check=check
     )
     assert given_up.check is (CheckStatus.UNKNOWN if check else CheckStatus.NONE)
     await history.write([given_up], [])
     stored = asyncio.Queue[StoredBatch]()
     writer = HistoryWriter(history, OutputFeed(), stored.put_nowait, AsyncMock())
-    writer.add_late_report(ExecutionEnded(given_up.key, State.FAILED, 6, 50, 1))
+    writer.add_late_report(ExecutionEnded(given_up.key, ExecutionState.FAILED, 6, 50, 1))
     running = asyncio.create_task(writer.run())
     assert (await asyncio.wait_for(stored.get(), 10)).reported == [given_up.key]
     found = await history.get(*given_up.key)
@@ -72,7 +76,7 @@ async def test_a_full_history_is_reported_sooner_than_an_unavailable_one(
 
     async def failing_for(error: HistoryError) -> str | None:
         history.broken = error
-        writer.add_result(Execution("job", 5, 1, "n1", State.SUCCESS), None)
+        writer.add_result(Execution("job", 5, 1, "n1", ExecutionState.SUCCESS), None)
         while writer.unavailable_seconds == 0:  # noqa: ASYNC110 -- there is no event for it
             await asyncio.sleep(0.01)
         return writer.fault
@@ -114,7 +118,7 @@ async def test_a_result_that_the_history_rejects_is_shortened(caplog: pytest.Log
     await store.open()
     history = StoreHistory(store, "dkron")
     await history.open()
-    results = [Execution(f"job{n}", 5, 1, "n1", State.SUCCESS, fire=5, finished=50) for n in range(30)]
+    results = [Execution(f"job{n}", 5, 1, "n1", ExecutionState.SUCCESS, fire=5, finished=50) for n in range(30)]
     results[7] = msgspec.structs.replace(results[7], error="a note", env={"LARGE": "x" * MAX_COMMIT_BYTES})
     await written(history, results)
     cut = Mentions("a note; … no room")
@@ -138,6 +142,6 @@ async def test_a_history_that_fails_large_writes_gets_smaller_ones() -> None:
 
     history = Slow()
     await history.open()
-    results = [Execution(f"job{n}", 5, 1, "n1", State.SUCCESS) for n in range(200)]
+    results = [Execution(f"job{n}", 5, 1, "n1", ExecutionState.SUCCESS) for n in range(200)]
     await written(history, results)
     assert await history.count(ExecutionQuery()) == 200

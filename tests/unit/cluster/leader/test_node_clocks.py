@@ -12,7 +12,7 @@ from dkronpy.cluster.leader.sessions import SKEWED_CLOCK_INTERVAL_SECONDS, NodeC
 from dkronpy.cluster.rpc.channel import ClockOffset
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, ExecutionStatus, Inventory, LeaseRequest
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.units import SECOND
 from tests.support.virtual_time import on_virtual_clocks
 
@@ -61,8 +61,8 @@ def test_ignores_slow_answers() -> None:
 def test_times_are_corrected() -> None:
     clocks = NodeClocks()
     clocks.record_offset("n1", ClockOffset(-MINUTE, 0))
-    ended = ExecutionEnded(KEY, State.SUCCESS, 5, 7, 0)
-    right = ExecutionEnded(KEY, State.SUCCESS, 5 + MINUTE, 7 + MINUTE, 0)
+    ended = ExecutionEnded(KEY, ExecutionState.SUCCESS, 5, 7, 0)
+    right = ExecutionEnded(KEY, ExecutionState.SUCCESS, 5 + MINUTE, 7 + MINUTE, 0)
     assert clocks.correct_times("n1", ended) == right
     assert clocks.correct_times("n2", ended) == ended
     assert clocks.correct_times("n1", ExecutionStarted(KEY, 5)) == ExecutionStarted(KEY, 5 + MINUTE)

@@ -38,7 +38,7 @@ from dkronpy.core.model.nodes.messages import (
     ToNode,
 )
 from dkronpy.core.model.records import Epoch, TriggerRecord
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.planner.step import PendingDispatch
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
@@ -247,13 +247,13 @@ async def test_acknowledges_a_stored_result_but_not_a_stored_loss() -> None:
         (run,) = await eventually(session.orders)
         bench.leader.sessions.detach(session)
 
-        await eventually(lambda: bench.history.state(run.key) is State.LOST)
+        await eventually(lambda: bench.history.state(run.key) is ExecutionState.LOST)
         session = bench.leader.sessions.attach("n1", RecordingSession)
         await asyncio.sleep(0.2)
         assert not [message for message in session.sent if isinstance(message, ResultsStored)]
-        bench.leader.sessions.receive(session, ExecutionEnded(run.key, State.SUCCESS, 1, 2, 0))
+        bench.leader.sessions.receive(session, ExecutionEnded(run.key, ExecutionState.SUCCESS, 1, 2, 0))
         await eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
-        assert bench.history.state(run.key) is State.SUCCESS
+        assert bench.history.state(run.key) is ExecutionState.SUCCESS
 
 
 @pytest.mark.parametrize("policy", [CatchupPolicy.ALL, CatchupPolicy.NONE])
@@ -266,7 +266,7 @@ async def test_an_unconfirmed_fire_waits_for_its_only_node_within_the_window(pol
         first, *_ = await eventually(session.orders)
         bench.leader.sessions.detach(session)
         if policy is CatchupPolicy.NONE:
-            await eventually(lambda: bench.history.state(first.key) is State.LOST)
+            await eventually(lambda: bench.history.state(first.key) is ExecutionState.LOST)
         else:
             await eventually(lambda: bench.leader.sessions.seconds_disconnected("n1") > 2 * CHECK_INTERVAL_SECONDS)
             assert bench.history.state(first.key) is None
@@ -300,7 +300,7 @@ async def test_a_returning_node_resets_the_time_of_its_absence() -> None:
         bench.leader.sessions.detach(session)
         await asyncio.sleep(40)
         session = bench.leader.sessions.attach("n1", RecordingSession)
-        bench.leader.sessions.receive(session, ExecutionEnded(run.key, State.SUCCESS, 1, 2, 0))
+        bench.leader.sessions.receive(session, ExecutionEnded(run.key, ExecutionState.SUCCESS, 1, 2, 0))
         await eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
         bench.leader.sessions.receive(session, Inventory("spool", ()))
         await bench.ask()
@@ -378,7 +378,7 @@ async def test_a_run_fails_if_it_can_not_get_its_secrets(takes_secrets: bool, re
         await bench.jobs.put(job, by="test")
         await bench.ask()
         ended = await eventually(lambda: list(bench.history._executions.values()))
-        assert (ended[0].state, reason in ended[0].error) == (State.FAILED, True)
+        assert (ended[0].state, reason in ended[0].error) == (ExecutionState.FAILED, True)
         assert session.orders() == []
 
 
@@ -394,4 +394,4 @@ async def test_a_node_that_can_not_fill_a_url_gets_no_such_order() -> None:
         await eventually(lambda: session.orders() or list(bench.history._executions.values()))
         assert session.orders() == []
         (ended,) = bench.history._executions.values()
-        assert (ended.state, ended.error) == (State.FAILED, Mentions("n1 … secrets in a URL … upgrade"))
+        assert (ended.state, ended.error) == (ExecutionState.FAILED, Mentions("n1 … secrets in a URL … upgrade"))

@@ -17,7 +17,7 @@ from dkronpy.cluster.metrics.exporter import Exporter
 from dkronpy.cluster.metrics.job_metrics import DEFAULT_QUANTILES, JobMetricsRenderer, exact_quantiles
 from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS, JobStatistics
 from dkronpy.core.planner.counters import DigestPosition, count_execution, reset_counters
 from dkronpy.storage.history.contract import HistoryError
@@ -65,7 +65,7 @@ class Term:
         await asyncio.wait([task])
 
 
-def ended(number: int, state: State = State.SUCCESS) -> Execution:
+def ended(number: int, state: ExecutionState = ExecutionState.SUCCESS) -> Execution:
     """Return execution `number`, which took that many seconds and was half as late."""
     start = number * SECOND // 2
     return Execution("job", 0, 1, "n1", state, started=start, finished=start + number * SECOND)
@@ -181,8 +181,8 @@ def test_folded_observations_are_dropped_and_others_kept_up_to_a_limit() -> None
 
 
 def test_executions_without_a_known_start_or_end_are_only_counted() -> None:
-    lost = Execution("job", 0, 1, "n1", State.LOST, fire=1, started=2, finished=9)
-    unstarted = Execution("job", 0, 1, "n1", State.FAILED, fire=1, finished=5, error="no such program")
+    lost = Execution("job", 0, 1, "n1", ExecutionState.LOST, fire=1, started=2, finished=9)
+    unstarted = Execution("job", 0, 1, "n1", ExecutionState.FAILED, fire=1, finished=5, error="no such program")
     state = count_execution(count_execution(JobState(), lost, (0, 0)), unstarted, (0, 0))
     assert (state.error_count, state.figures.lost, state.figures.observed) == (2, 1, 0)
     assert last_finished_execution(state) == state.last_bad

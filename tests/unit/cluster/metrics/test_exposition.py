@@ -31,7 +31,7 @@ from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.model.records import Cursor, Drain, Pause
-from dkronpy.core.model.runs.execution import Execution, State, Usage
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Usage
 from dkronpy.core.model.runs.statistics import ExecutionSummary, JobStatistics, RunStatistics
 from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -70,7 +70,7 @@ class Rows:
 def leading(**options: Any) -> Metrics:
     """Return the metrics of a leader with two jobs, one of them running."""
     metrics = Metrics(**options)
-    running = Execution("job-1", T0, 1, "n1", State.RUNNING, fire=T0, started=T0 + 1_000_000)
+    running = Execution("job-1", T0, 1, "n1", ExecutionState.RUNNING, fire=T0, started=T0 + 1_000_000)
     jobs = {name: Job(name, 1) for name in ("job-1", "job-2")}
     snapshot = SchedulerSnapshot(
         jobs, {name: JobState(adopted=1) for name in jobs}, [running], {}, [], {}, Cursor(T0), None
@@ -101,7 +101,9 @@ def leading(**options: Any) -> Metrics:
     )
     metrics.registry.register(AlertGauges(lambda: metrics.leader_view is not None, mirror, lambda: nodes, lambda: T0))
     metrics.fires.labels("run", "").inc()
-    metrics.checks.add(Execution("job-2", T0, 1, "n1", State.SUCCESS, finished=T0, check=CheckStatus.OK), b"OK | a=1s")
+    metrics.checks.add(
+        Execution("job-2", T0, 1, "n1", ExecutionState.SUCCESS, finished=T0, check=CheckStatus.OK), b"OK | a=1s"
+    )
     return metrics
 
 
@@ -232,9 +234,9 @@ async def test_nodes_drains_the_pause_and_alarms() -> None:
 
 async def test_an_order_that_never_arrived_counts_as_missed() -> None:
     metrics = Metrics()
-    dispatched = Execution("a", T0, 1, "n1", State.DISPATCHED)
+    dispatched = Execution("a", T0, 1, "n1", ExecutionState.DISPATCHED)
     metrics.record_step(Step(decided=[dispatched]))
-    metrics.record_step(Step(results=[(Execution("a", T0, 1, "n1", State.MISSED, reason="no_target"), None)]))
+    metrics.record_step(Step(results=[(Execution("a", T0, 1, "n1", ExecutionState.MISSED, reason="no_target"), None)]))
     found = samples(await served(metrics))
     assert found["dkron_fires_total", frozenset({("outcome", "run"), ("reason", "")})] == 1
     assert found["dkron_fires_total", frozenset({("outcome", "missed"), ("reason", "no_target")})] == 1
@@ -244,11 +246,13 @@ def test_waiting_for_a_place_is_no_slow_dispatch() -> None:
     """A run waited 70 s for its concurrency group, and another started 3 s late without a reason."""
     metrics, second = Metrics(), 10**9
     waited = Execution(
-        "a", T0, 1, "n1", State.SUCCESS, fire=T0, not_before=T0 + 70 * second, waited_for="group_full",
+        "a", T0, 1, "n1", ExecutionState.SUCCESS, fire=T0, not_before=T0 + 70 * second, waited_for="group_full",
         started=T0 + 71 * second, finished=T0 + 80 * second,
     )  # fmt: skip
-    slow = Execution("b", T0, 1, "n1", State.SUCCESS, fire=T0, started=T0 + 3 * second, finished=T0 + 4 * second)
-    report = ExecutionEnded(slow.key, State.SUCCESS, None, T0)
+    slow = Execution(
+        "b", T0, 1, "n1", ExecutionState.SUCCESS, fire=T0, started=T0 + 3 * second, finished=T0 + 4 * second
+    )
+    report = ExecutionEnded(slow.key, ExecutionState.SUCCESS, None, T0)
     metrics.record_step(Step(results=[(waited, report), (slow, report)]))
     assert metrics.registry.get_sample_value("dkron_lateness_seconds_sum") == 74
     assert metrics.registry.get_sample_value("dkron_dispatch_seconds_sum") == 4
@@ -264,7 +268,7 @@ async def test_the_results_of_the_newest_run_of_a_check() -> None:
         (T0 + 1, "n1", CheckStatus.CRITICAL),
         (T0 + 1, "n2", CheckStatus.WARNING),
     ):
-        metrics.checks.add(Execution("job-2", group, 1, node, State.SUCCESS, finished=T0, check=status), b"")
+        metrics.checks.add(Execution("job-2", group, 1, node, ExecutionState.SUCCESS, finished=T0, check=status), b"")
     found = {labels: value for (name, labels), value in samples(await served(metrics)).items() if "check_st" in name}
     assert found == {frozenset({("job_name", "job-2"), ("node", "n2")}): 0}
 

@@ -11,10 +11,18 @@ import pytest
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
 from dkronpy.cluster.metrics.statsd import MAX_DATAGRAM_BYTES, Statsd
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 
 RUN = Execution(
-    "my-job", 10**9, 1, "n1", State.SUCCESS, fire=10**9, started=1_002_000_000, finished=3_500_000_000, exit_code=0
+    "my-job",
+    10**9,
+    1,
+    "n1",
+    ExecutionState.SUCCESS,
+    fire=10**9,
+    started=1_002_000_000,
+    finished=3_500_000_000,
+    exit_code=0,
 )
 
 
@@ -68,7 +76,7 @@ async def test_an_execution_and_the_nodes_metrics(receiver: socket.socket) -> No
 async def test_tags(receiver: socket.socket) -> None:
     with closing(sink_to(receiver, "n1", ["dc:a"])) as sink:
         sink.count("agent.leadership_acquired")
-        sink.record_execution(Execution("j", 1, 1, "n1", State.LOST, finished=5))
+        sink.record_execution(Execution("j", 1, 1, "n1", ExecutionState.LOST, finished=5))
         sink.gauge("level", 2)
     assert sent(receiver) == [
         "dkron.agent.leadership_acquired:1|c|#dc:a,node:n1",

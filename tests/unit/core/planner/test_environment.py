@@ -7,7 +7,7 @@ import pytest
 from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionEnded
-from dkronpy.core.model.runs.execution import Execution, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger, TriggerOrigin
 from dkronpy.core.planner.counters import count_execution, reset_counters
 from dkronpy.core.planner.placement.targeting import build_automatic_env
 from dkronpy.core.planner.results import MAX_RETURN_DATA_CHARS, with_result
@@ -17,7 +17,7 @@ from tests.support.mentions import Mentions
 SECOND = 1_000_000_000
 
 
-def ended(number: int, state: State, at: int, *, code: int | None = 0, started: int | None = 1) -> Execution:
+def ended(number: int, state: ExecutionState, at: int, *, code: int | None = 0, started: int | None = 1) -> Execution:
     return Execution(
         "a", number * SECOND, 1, "n1", state, fire=number * SECOND, started=started and (at - 1) * SECOND + SECOND // 4,
         finished=at * SECOND, exit_code=code)  # fmt: skip
@@ -72,7 +72,7 @@ def test_scripts_of_dsari_know_two_types_of_triggers(trigger: Trigger, type: str
 
 
 def test_earlier_runs():
-    state = count_execution(JobState(), ended(3, State.FAILED, 10, code=3), (0, 0))
+    state = count_execution(JobState(), ended(3, ExecutionState.FAILED, 10, code=3), (0, 0))
     bad = {
         "RUN_ID": "3000000000-1-n1",
         "SCHEDULE_TIME": "3.0",
@@ -81,7 +81,7 @@ def test_earlier_runs():
         "EXIT_CODE": "3",
     }
     assert previous(state) == named("PREVIOUS", bad) | named("PREVIOUS_BAD", bad)
-    state = count_execution(state, ended(5, State.SUCCESS, 12), (0, 0))
+    state = count_execution(state, ended(5, ExecutionState.SUCCESS, 12), (0, 0))
     good = bad | {
         "RUN_ID": "5000000000-1-n1",
         "SCHEDULE_TIME": "5.0",
@@ -91,10 +91,10 @@ def test_earlier_runs():
     }
     everything = named("PREVIOUS", good) | named("PREVIOUS_GOOD", good) | named("PREVIOUS_BAD", bad)
     assert previous(state) == everything
-    assert previous(count_execution(state, ended(4, State.SUCCESS, 11), (0, 0))) == everything, (
+    assert previous(count_execution(state, ended(4, ExecutionState.SUCCESS, 11), (0, 0))) == everything, (
         "a late report of an older run must not change the variables"
     )
-    lost = count_execution(state, ended(6, State.LOST, 13, code=None, started=None), (0, 0))
+    lost = count_execution(state, ended(6, ExecutionState.LOST, 13, code=None, started=None), (0, 0))
     assert previous(lost).get("PREVIOUS_STOP_TIME") == "13.0"
     assert not {"PREVIOUS_EXIT_CODE", "PREVIOUS_BAD_START_TIME"} & set(previous(lost))
     assert previous(reset_counters(state, 0)) == {}
@@ -115,7 +115,7 @@ def test_returned_data_is_limited_per_run(kept: int):
     executions = [Execution("a", 5, 1, f"n{number}") for number in range(kept + 1)]
     run = Run(executions)
     for execution in executions:
-        report = ExecutionEnded(execution.key, State.SUCCESS, 1, 2, 0, "note", data=data)
+        report = ExecutionEnded(execution.key, ExecutionState.SUCCESS, 1, 2, 0, "note", data=data)
         run.put(with_result(execution, report, returned_chars=run.returned_chars))
     *first, last = run.executions.values()
     assert all((e.return_data, e.error) == (data, "note") for e in first)

@@ -10,7 +10,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.adoption import EPHEMERAL_RESULT_RETENTION_NS
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -29,17 +29,17 @@ def scheduler(*executions, job=JOB, reported=()):
     return SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
 
 
-def execution(node, state=State.RUNNING):
+def execution(node, state=ExecutionState.RUNNING):
     return Execution("job", 5, 1, node, state, spool="s", started=6, finished=7 if state.is_final else None)
 
 
 def test_the_record_says_which_executions_were_reported():
-    done, running = execution("n1", State.SUCCESS), execution("n2")
+    done, running = execution("n1", ExecutionState.SUCCESS), execution("n2")
     found = scheduler(running, done)
     found.inbox.archived.append(done)
     found.inbox.reports_sent.add(done.key)
     plan(found, NOW, 50)
-    found.inbox.ended.append(ExecutionEnded(running.key, State.SUCCESS, 6, 7, 0))
+    found.inbox.ended.append(ExecutionEnded(running.key, ExecutionState.SUCCESS, 6, 7, 0))
     record = plan(found, NOW, 50).runs["job", 5]
     assert record.reports_sent == (1,)
     again = scheduler(*record.executions, reported=[record.executions[place].key for place in record.reports_sent])
@@ -50,7 +50,7 @@ def test_the_record_says_which_executions_were_reported():
 def test_an_ephemeral_job_stays_until_its_run_was_reported():
     job = Job("job", 1, schedule="@manually", executor="shell", ephemeral=True)
     found = scheduler(execution("n1"), job=job)
-    found.inbox.ended.append(ExecutionEnded(("job", 5, 1, "n1"), State.SUCCESS, 6, 7, 0))
+    found.inbox.ended.append(ExecutionEnded(("job", 5, 1, "n1"), ExecutionState.SUCCESS, 6, 7, 0))
     step = plan(found, NOW, 50)
     assert step.states["job"].spent
     assert (step.finished_ephemeral_jobs, found.finished_ephemeral_jobs()) == ([], [])

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.results import plan_retry
 
 
 def test_a_refused_run_is_not_retried_on_the_same_node() -> None:
     def node_after(job: Job, *nodes: str, refused: bool) -> str | None:
         members = [Member(name, "127.0.0.1", 1, {}) for name in nodes]
-        again = plan_retry(job, Execution("job", 5, 1, "n1", State.FAILED), members, nodes, 7, 1, refused=refused)
+        again = plan_retry(
+            job, Execution("job", 5, 1, "n1", ExecutionState.FAILED), members, nodes, 7, 1, refused=refused
+        )
         return None if again is None else again.node
 
     same, anywhere = Job("job", 0, retries=3), Job("job", 0, retries=3, retry=RetryPolicy(on=RetryTarget.ANY))

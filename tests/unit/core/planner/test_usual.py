@@ -7,7 +7,7 @@ import msgspec
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import NotifyEvent, NotifySettings
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.counters import count_execution, reset_counters, usual_duration
 from dkronpy.core.values.units import SECOND
@@ -15,7 +15,7 @@ from dkronpy.features.alerts.routing.outages import describe_anomaly
 from tests.support.mentions import Mentions
 
 
-def ran(seconds: int, state: State = State.SUCCESS) -> Execution:
+def ran(seconds: int, state: ExecutionState = ExecutionState.SUCCESS) -> Execution:
     return Execution("job", 5, 1, "n1", state, started=SECOND, finished=(1 + seconds) * SECOND, output_size=1)
 
 
@@ -37,7 +37,7 @@ def test_five_successes_tell_how_long_a_run_usually_takes():
 def test_failures_and_runs_with_an_unknown_start_do_not_count():
     pings = [msgspec.structs.replace(ran(1), started=None)] * 9
     assert usual_duration(after(*pings)) is None
-    state = after(*[ran(100)] * 5, *[ran(1, State.FAILED)] * 20, *pings)
+    state = after(*[ran(100)] * 5, *[ran(1, ExecutionState.FAILED)] * 20, *pings)
     assert usual_duration(state) == 100 * SECOND
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.api.runs.explain_words import FireVerdict
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job, RetryTarget
-from dkronpy.core.model.runs.execution import Reason, State, Trigger
+from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR
 from dkronpy.core.values.document import writable_fields
 from dkronpy.features import dashboard
@@ -37,7 +37,7 @@ def keys(file: str, name: str) -> set[str]:
 @pytest.mark.parametrize(
     ("file", "name", "values"),
     [
-        ("parts/state.js", "STATES", set(State)),
+        ("parts/state.js", "STATES", set(ExecutionState)),
         ("parts/state.js", "REASONS", set(Reason)),
         ("parts/state.js", "TRIGGERS", set(Trigger)),
         ("views/job/explain.js", "VERDICTS", set(FireVerdict)),

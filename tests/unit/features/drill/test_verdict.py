@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.drill.verdict import DrillEvidence, FireAnomaly, find_anomalies, longest_gap
 
@@ -18,11 +18,11 @@ FIRE = 100 * SECOND
 
 
 def ran(node: str = "s1", *, fire: int = FIRE, after: float = 0.01, **fields: Any) -> Execution:
-    fields = {"group": fire, "attempt": 1, "state": State.SUCCESS} | fields
+    fields = {"group": fire, "attempt": 1, "state": ExecutionState.SUCCESS} | fields
     return Execution("a", node=node, fire=fire, started=fire + int(after * SECOND), **fields)
 
 
-def unstarted(state: State, **fields: Any) -> Execution:
+def unstarted(state: ExecutionState, **fields: Any) -> Execution:
     return Execution("a", FIRE, state=state, fire=FIRE, **fields)
 
 
@@ -33,7 +33,7 @@ def told(*executions: Execution, job: Job = ONE_NODE, noted: Sequence[str] = ())
 
 def test_one_start_on_time_is_no_finding() -> None:
     assert told(ran(), noted=["s1"]) == []
-    assert told(ran(state=State.FAILED), ran(attempt=2, after=5)) == []
+    assert told(ran(state=ExecutionState.FAILED), ran(attempt=2, after=5)) == []
     assert told(ran(), ran(group=FIRE + 1, trigger=Trigger.BACKFILL)) == []
     assert told(ran("s1"), ran("s2"), job=EVERY_NODE) == []
 
@@ -41,7 +41,7 @@ def test_one_start_on_time_is_no_finding() -> None:
 def test_a_late_start_counts_unless_the_job_has_asked_to_wait() -> None:
     assert told(ran(after=2.5)) == [("late", "by 2.5 s", False)]
     assert told(ran(after=2.5, waited_for=Reason.GROUP_FULL)) == []
-    assert told(unstarted(State.QUEUED, reason=Reason.OVERLAP)) == []
+    assert told(unstarted(ExecutionState.QUEUED, reason=Reason.OVERLAP)) == []
 
 
 @pytest.mark.parametrize(("noted", "nodes"), [(["s1", "s1"], "s1, s1"), (["s2"], "s1, s2")])
@@ -59,13 +59,13 @@ def test_a_fire_that_has_not_started_is_missed_but_still_open() -> None:
     ((anomaly, detail, may_start),) = told()
     assert (anomaly, may_start) == ("missed", True)
     assert "no record" in detail
-    ordered = unstarted(State.DISPATCHED, attempt=1, node="s1")
+    ordered = unstarted(ExecutionState.DISPATCHED, attempt=1, node="s1")
     assert told(ordered) == [("missed", "s1 has not started it", True)]
     assert told(ordered, noted=["s1"]) == []
 
 
 def test_a_lost_order_is_missed_unless_its_process_has_noted_its_start() -> None:
-    lost = unstarted(State.LOST, attempt=1, node="s1")
+    lost = unstarted(ExecutionState.LOST, attempt=1, node="s1")
     ((anomaly, detail, may_start),) = told(lost)
     assert (anomaly, may_start) == ("missed", False)
     assert "lost on s1" in detail
@@ -73,16 +73,16 @@ def test_a_lost_order_is_missed_unless_its_process_has_noted_its_start() -> None
 
 
 def test_a_fire_is_missed_on_the_node_that_was_away() -> None:
-    away = unstarted(State.MISSED, reason=Reason.NO_TARGET, error="s1 was away")
+    away = unstarted(ExecutionState.MISSED, reason=Reason.NO_TARGET, error="s1 was away")
     ((anomaly, detail, may_start),) = told(away, ran("s2"), job=EVERY_NODE)
     assert (anomaly, may_start) == ("missed", False)
     assert re.search(r"ran on s2.*s1 was away", detail)
 
 
 @pytest.mark.parametrize(
-    ("state", "mishap"), [(State.MISSED, FireAnomaly.MISSED), (State.SKIPPED, FireAnomaly.SKIPPED)]
+    ("state", "mishap"), [(ExecutionState.MISSED, FireAnomaly.MISSED), (ExecutionState.SKIPPED, FireAnomaly.SKIPPED)]
 )
-def test_one_record_stands_for_several_fires(state: State, mishap: FireAnomaly) -> None:
+def test_one_record_stands_for_several_fires(state: ExecutionState, mishap: FireAnomaly) -> None:
     due = [FIRE, FIRE + SECOND, FIRE + 2 * SECOND]
     executions = [unstarted(state, last=due[1], count=2), ran(fire=due[2])]
     findings = find_anomalies(DrillEvidence(ONE_NODE, due, executions, 100))

@@ -9,14 +9,16 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.features.reports.receivers import render
 from dkronpy.features.reports.report import DkronReport
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 URL = "http://hooks.example/x"
 JSON = {"content-type": "application/json; charset=utf-8"}
-ENDED = Execution("backup", 1_562_632_200_000_000_000, 1, "n1", State.SUCCESS, started=10**9, finished=2 * 10**9)
+ENDED = Execution(
+    "backup", 1_562_632_200_000_000_000, 1, "n1", ExecutionState.SUCCESS, started=10**9, finished=2 * 10**9
+)
 outputs = st.text(st.characters(exclude_categories=["Cs"]))
 
 
@@ -69,12 +71,12 @@ def test_plain_text_is_not_escaped():
 
 @pytest.mark.parametrize(("error", "line"), [("", "exit status 3"), ("sh: not found", "sh: not found")])
 def test_the_output_of_a_failure_begins_with_its_reason(error, line):
-    failed = Execution("backup", 1, 1, "n1", State.FAILED, exit_code=3, error=error)
+    failed = Execution("backup", 1, 1, "n1", ExecutionState.FAILED, exit_code=3, error=error)
     assert render("{{.Output}}", {}, URL, DkronReport(failed, "boom\n"))[0].decode() == f"{line}\nboom\n"
 
 
 def test_the_text_of_a_report():
-    failed = Execution("backup", ENDED.group, 1, "n2", State.FAILED, started=10**9, finished=3 * 10**9)
+    failed = Execution("backup", ENDED.group, 1, "n2", ExecutionState.FAILED, started=10**9, finished=3 * 10**9)
     body, _ = render("{{.Report}}", {}, URL, DkronReport(ENDED, "done\n", [ENDED, failed], "s1"))
     assert body.decode() == (
         "Executed: backup\n"

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.storage.backup.file import (
     BackupError,
@@ -31,7 +31,7 @@ LINES: list[BackupLine] = [
     BackupHeader(1, "0.1.0", "2026-11-26T14:00:00Z", "etcd", "dkron", 7),
     BackupValue("jobs/größe", b'{"name":"gr\xc3\xb6\xc3\x9fe"}\n'),
     BackupValue("cursor", bytes(range(256))),
-    BackupExecution(Execution("größe", 5, 1, "n1", State.SUCCESS, finished=6, env={"A": "1"})),
+    BackupExecution(Execution("größe", 5, 1, "n1", ExecutionState.SUCCESS, finished=6, env={"A": "1"})),
     BackupOutput(OutputChunk("größe", 5, 1, "n1", 100, b"\xff\0\n")),
     BackupStatistics(JobStatistics("größe", 1, 0, RunStatistics(0, 1, observed=1), None, b"\xff\0\n")),
 ]

@@ -9,7 +9,7 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from dkronpy.core.model.runs.execution import State, Trigger
+from dkronpy.core.model.runs.execution import ExecutionState, Trigger
 from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import HOUR, TimeNs
@@ -85,7 +85,7 @@ def collect_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bo
         started = read_time_field(first, "started_at")
         finished = read_time_field(last, "finished_at")
         if is_dkronpy:
-            running = not State(last["state"]).is_final
+            running = not ExecutionState(last["state"]).is_final
             result = (last.get("exit_code"), last.get("output"))
         else:
             running = not finished and (group == records[-1]["group"] or now - group < _ORPHAN_AGE_NS)

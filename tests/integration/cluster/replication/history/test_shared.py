@@ -13,7 +13,7 @@ import pytest
 from dkronpy.cluster.leader.maintenance import index_outputs
 from dkronpy.cluster.replication.history import follower, log, writer
 from dkronpy.core.model.auth.audit import AuditEvent
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.storage.history.contract import (
     AuditQuery,
@@ -49,7 +49,7 @@ async def test_every_kind_of_write_reaches_every_file(servers: Replicas) -> None
     one, two, three = (server.history for server in await servers.grown())
     assert two.audit_log is not None
     assert three.audit_log is not None
-    run, missed = ran("a", T0, reported="x"), idle("a", T0 + 1, state=State.MISSED)
+    run, missed = ran("a", T0, reported="x"), idle("a", T0 + 1, state=ExecutionState.MISSED)
     await one.write([run, missed, ran("b", T0), ran("b", T0 + 1)], [piece(run, 0, b"abc")])
     await two.write_output(piece(run, 3, b"def"))
     await three.replace_output(*run.key, b"moved", size=6)
@@ -188,7 +188,7 @@ async def test_readers_hear_of_output_that_another_server_writes(servers: Replic
     one, two = await servers.grown(2)
     grown: list[object] = []
     two.history.listen(grown.append)
-    run = ran("a", T0, State.RUNNING)
+    run = ran("a", T0, ExecutionState.RUNNING)
     await one.history.write_output(piece(run, 0, b"live"))
     await comes_true(lambda: grown)
     assert grown == [run.key]

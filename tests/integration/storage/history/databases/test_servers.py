@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mongodb.tables import MongoTables
@@ -211,8 +211,8 @@ async def test_every_statement_uses_an_index(name: str) -> None:
     await history.write([ran("job2", T0 - n, reported=f"id{n}") for n in range(1, 500)], [])
     await history.write([idle("job1", T0 - n) for n in range(1, 40)], [])
     key = runs[0].key
-    failed = frozenset({State.FAILED, State.LOST})
-    over = (State.SUCCESS, State.FAILED)
+    failed = frozenset({ExecutionState.FAILED, ExecutionState.LOST})
+    over = (ExecutionState.SUCCESS, ExecutionState.FAILED)
     queries = (
         ExecutionQuery(job="job1"),
         ExecutionQuery(job="job1", states=failed),
@@ -232,7 +232,7 @@ async def test_every_statement_uses_an_index(name: str) -> None:
         await tables.last_extents([key])
         await tables.extents(key, 0, 5)
         await tables.next_start(key, -1)
-        await tables.previous("job1", State.SKIPPED, T0)
+        await tables.previous("job1", ExecutionState.SKIPPED, T0)
         await tables.next_job("job1")
         await tables.nth_group("job1", over, 20)
         await tables.oldest_keys("job1", over, T0 + 5, 20)
@@ -258,9 +258,9 @@ async def test_a_query_for_a_node_without_such_executions_uses_the_node_index() 
     history = HISTORIES["postgresql"](Path(), lambda _: 1000)
     assert isinstance(history, InPostgres)
     await history.open()
-    states = [State.LOST if n % 20 == 19 else State.SUCCESS for n in range(2000)]
+    states = [ExecutionState.LOST if n % 20 == 19 else ExecutionState.SUCCESS for n in range(2000)]
     await history.write([ran(f"job{n % 20}", T0 + n, s, node=f"n{n % 4}") for n, s in enumerate(states)], [])
-    query = ExecutionQuery(node="n0", states=frozenset({State.LOST}))
+    query = ExecutionQuery(node="n0", states=frozenset({ExecutionState.LOST}))
     async with history._connections.use() as connection:
         await connection.execute("ANALYZE")
         recorded = RecordedPostgres(connection)
@@ -297,7 +297,7 @@ class BreakingCollection:
 
 async def test_an_interrupted_write_is_counted_once() -> None:
     """A write to MongoDB is not a transaction, so this interrupts it after every possible step."""
-    runs = [ran("a", T0), ran("a", T0 + 1, State.FAILED)]
+    runs = [ran("a", T0), ran("a", T0 + 1, ExecutionState.FAILED)]
     for steps in range(12):
         history = MongoHistory(shared(MongoDb).dsn(fresh()))
         await history.open()

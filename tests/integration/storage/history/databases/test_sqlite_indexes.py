@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from bench.history_bench import fill
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import ExecutionQuery, RetentionPolicy
 from tests.integration.storage.history.conftest import DAY, T0, idle, piece, ran, sqlite
 
@@ -29,12 +29,14 @@ async def test_no_statement_scans_or_sorts(path: Path) -> None:
             connection.set_trace_callback(lambda statement: statements.update({statement: None}))
         run = ran("a", T0)
         await history.write([ran("a", T0 + n) for n in range(10)] + [idle("a", T0 + n) for n in range(10)], [])
-        await history.write([idle("a", T0), run, ran("a", T0 + 1, State.FAILED)], [piece(run, 0, b"0123456789")])
+        await history.write(
+            [idle("a", T0), run, ran("a", T0 + 1, ExecutionState.FAILED)], [piece(run, 0, b"0123456789")]
+        )
         await history.write([], [piece(run, 5, b"56789abc"), piece(run, 20, b"x"), piece(run, 300_000, b"x")])
         await history.query(ExecutionQuery())
         for job, states, node, bounds, jobs in product(
             (None, "a"),
-            (None, frozenset({State.SUCCESS}), frozenset({State.FAILED, State.SKIPPED})),
+            (None, frozenset({ExecutionState.SUCCESS}), frozenset({ExecutionState.FAILED, ExecutionState.SKIPPED})),
             (None, "n1"),
             (False, True),
             (None, frozenset({"a", "b"})),
@@ -95,9 +97,9 @@ async def test_reads_the_newest_of_a_million_executions_quickly(path: Path) -> N
     async with sqlite(path) as history:
         for query in (
             ExecutionQuery(job="busy"),
-            ExecutionQuery(job="busy", states=frozenset({State.FAILED})),
+            ExecutionQuery(job="busy", states=frozenset({ExecutionState.FAILED})),
             ExecutionQuery(job="busy", node="n3"),
-            ExecutionQuery(states=frozenset({State.LOST})),
+            ExecutionQuery(states=frozenset({ExecutionState.LOST})),
             ExecutionQuery(node="n1"),
             ExecutionQuery(),
         ):

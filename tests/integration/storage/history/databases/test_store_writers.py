@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import msgspec
 import pytest
 
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, HistoryError, HistoryFullError, RetentionPolicy
 from dkronpy.storage.history.store.history import StoreHistory
@@ -75,11 +75,11 @@ async def test_two_servers_write_alternately() -> None:
             writer, reader = (one, other) if n % 3 else (other, one)
             run = ran("a", T0 + n)
             await writer.write([run], [piece(run, 0, b"ab")])
-            await reader.write([run, ran("b", T0 + n, State.FAILED)], [piece(run, 1, b"bc")])
+            await reader.write([run, ran("b", T0 + n, ExecutionState.FAILED)], [piece(run, 1, b"bc")])
             assert (await writer.read_output(*run.key)).data == b"abc"
         assert await one.daily_counts(1, today=TODAY) == [DayCount(TODAY, 20, 20)]
         assert await other.count(ExecutionQuery()) == 40
-        assert await other.count(ExecutionQuery(states=frozenset({State.FAILED}))) == 20
+        assert await other.count(ExecutionQuery(states=frozenset({ExecutionState.FAILED}))) == 20
 
 
 async def test_an_emptied_store_stays_empty() -> None:
@@ -104,7 +104,7 @@ async def test_an_emptied_store_stays_empty() -> None:
 async def test_two_servers_write_concurrently() -> None:
     data = MemoryData()
     async with opened(MemoryStore(data)) as one, opened(MemoryStore(data)) as other:
-        lost = [ran("a", T0 + n, State.LOST) for n in range(40)]
+        lost = [ran("a", T0 + n, ExecutionState.LOST) for n in range(40)]
         true = [ran("a", T0 + n) for n in range(40)]
 
         async def write(history: StoreHistory, records: list[Execution]) -> None:

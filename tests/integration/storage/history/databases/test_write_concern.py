@@ -8,7 +8,7 @@ import pytest
 from pymongo.asynchronous.collection import AsyncCollection
 from pymongo.errors import BulkWriteError, WriteConcernError
 
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mongodb.tables import MongoTables
@@ -73,7 +73,7 @@ async def test_is_written_again(history: MongoHistory, monkeypatch: pytest.Monke
 async def test_differs_from_records_that_exist(history: MongoHistory, monkeypatch: pytest.MonkeyPatch) -> None:
     """A newer record that must stay is harmless, but not a missing acknowledgement in the same answer."""
     await history.write([RUN], [])
-    older = ran("a", T0, State.RUNNING)
+    older = ran("a", T0, ExecutionState.RUNNING)
     async with history._connections.use() as database:
         tables = MongoTables(database)
         await tables.put([older])

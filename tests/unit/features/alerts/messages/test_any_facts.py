@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.outage import DurationTrend, Flapping, NotificationReason, Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.options.checks import CheckStatus
 from dkronpy.features.alerts.messages.facts import JobChange, LastSuccess, MessageFacts, NodePresence, SubjectFacts
 from dkronpy.features.alerts.messages.mail import compose_mail
@@ -38,7 +38,7 @@ class Chance(random.Random):
             self.time(),
             self.randrange(4),
             self.text(),
-            state=self.choice([*State]),
+            state=self.choice([*ExecutionState]),
             reason=self.choice(["", "new", *Reason]),
             trigger=self.choice([*Trigger]),
             fire=self.time(),

@@ -10,7 +10,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.model.runs.execution import Execution, State, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, TriggerOrigin
 from dkronpy.features.alerts.messages.facts import JobChange, MessageFacts, SubjectFacts
 from dkronpy.features.alerts.messages.http import quote_response
 from dkronpy.features.alerts.messages.mail import compose_mail
@@ -31,7 +31,9 @@ def message_about(text: str, output: bytes) -> AlertMessage:
     """Return a message in which everything is `text` that users can choose."""
     job = Job("x", displayname=text, owner=text)
     origin = TriggerOrigin(by=text)
-    run = Execution("x", DUE, 1, "db1", State.FAILED, fire=DUE, started=DUE, finished=NOW, error=text, origin=origin)
+    run = Execution(
+        "x", DUE, 1, "db1", ExecutionState.FAILED, fire=DUE, started=DUE, finished=NOW, error=text, origin=origin
+    )
     change = JobChange(Edit(NOW, text, job), ("owner",))
     facts = SubjectFacts(failed("x", detail=text), job, (run,), last_lines(output), None, (change,), has_details=True)
     other = SubjectFacts(failed("y", detail=text))

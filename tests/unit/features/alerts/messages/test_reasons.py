@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from dkronpy.core.model.outage import NotificationReason, OutageKind
-from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.options.checks import CheckStatus
 from dkronpy.features.alerts.messages.details import NOTHING_TO_DO_ADVICE
 from dkronpy.features.alerts.messages.writing import build_payload, write_message
@@ -17,7 +17,7 @@ from dkronpy.storage.catalog.mirror import Versioned
 from tests.support.features.notifying import DAY, DUE, MINUTE, NOW, URL, World, failed, notification
 
 NEVER_STARTED = {"started": None, "exit_code": None}
-REPLACED = {"state": State.KILLED, "error": "a newer run replaced it"}
+REPLACED = {"state": ExecutionState.KILLED, "error": "a newer run replaced it"}
 
 
 @pytest.fixture
@@ -81,7 +81,7 @@ def blocked(**fields: Any) -> NotificationSubject:
 
 async def test_a_blocked_job_points_at_the_job_above(world: World) -> None:
     await world.ran("x", DUE - 2 * DAY, b"an old failure")
-    await world.ran("x", DUE - DAY, state=State.SUCCESS)
+    await world.ran("x", DUE - DAY, state=ExecutionState.SUCCESS)
     said = await world.text(blocked(urgent=True))
     assert said.startswith("Urgent: x is blocked: it waits for load, which has failed\n")
     assert "Last worked: Sat 19 Dec" in said
@@ -103,7 +103,7 @@ async def test_runs_that_newer_ones_replace_did_run(world: World) -> None:
     assert "Check whether it hangs." in said
 
 
-@pytest.mark.parametrize("retry", [REPLACED, {"state": State.KILLED, **NEVER_STARTED}])
+@pytest.mark.parametrize("retry", [REPLACED, {"state": ExecutionState.KILLED, **NEVER_STARTED}])
 @pytest.mark.parametrize("in_store", [(), (2,), (1, 2)])
 async def test_a_cancelled_retry_shows_the_attempt_that_failed(
     world: World, in_store: tuple[int, ...], retry: Any
@@ -119,7 +119,7 @@ async def test_a_cancelled_retry_shows_the_attempt_that_failed(
 
 
 async def test_a_fire_that_fell_into_a_pause(world: World) -> None:
-    await world.ran("x", attempt=0, node="", state=State.SKIPPED, reason=Reason.PAUSED, **NEVER_STARTED)
+    await world.ran("x", attempt=0, node="", state=ExecutionState.SKIPPED, reason=Reason.PAUSED, **NEVER_STARTED)
     said = await world.text(failed("x", problem=OutageKind.MISSED))
     assert said.startswith("x did not run: all scheduling was paused\n")
     assert "end of the pause" in said

@@ -11,7 +11,7 @@ import pytest
 
 from dkronpy.core.model.outage import Flapping, NotificationReason, OutageKind
 from dkronpy.core.model.records import Drain
-from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
 from dkronpy.features.alerts.messages.faults import UnrepairedEnd, format_alarm_end
 from dkronpy.features.alerts.messages.message import Tone, as_text
@@ -32,14 +32,14 @@ async def test_jobs_that_took_long_or_were_late_have_not_failed() -> None:
     world = World()
     for name in "abc":
         world.job(name)
-        await world.ran(name, state=State.RUNNING, finished=None)
+        await world.ran(name, state=ExecutionState.RUNNING, finished=None)
     about = [
         failed("a", problem=OutageKind.LONG),
         failed("b", problem=OutageKind.LONG),
         failed("c", problem=OutageKind.LATE),
     ]
     assert await world.title(*about) == "2 jobs have been running too long: a, b; c started late on db1"
-    await world.ran("d", state=State.SUCCESS, exit_code=0)
+    await world.ran("d", state=ExecutionState.SUCCESS, exit_code=0)
     world.job("d", expected=MINUTE // 2)
     assert await world.title(failed("d", problem=OutageKind.LONG, ended=NOW)) == (
         "d took too long on db1, but succeeded: 1m, 30s expected"
@@ -52,9 +52,9 @@ async def test_jobs_that_took_long_or_were_late_have_not_failed() -> None:
 async def test_a_reminder_describes_the_run_that_hangs() -> None:
     world = World()
     world.job("x")
-    hanging = await world.ran("x", DUE - DAY, state=State.RUNNING, finished=None)
+    hanging = await world.ran("x", DUE - DAY, state=ExecutionState.RUNNING, finished=None)
     world.mirror.executions["x"] = {hanging.key: Versioned(hanging, 1)}
-    await world.ran("x", state=State.SKIPPED, reason=Reason.OVERLAP, **NEVER_RAN)
+    await world.ran("x", state=ExecutionState.SKIPPED, reason=Reason.OVERLAP, **NEVER_RAN)
     assert await world.title(failed("x", problem=OutageKind.LONG, group=DUE - DAY), reminder=True) == (
         "x has been running too long on db1: 1d so far"
     )
@@ -178,13 +178,13 @@ async def test_alarms_among_jobs() -> None:
 # ---- Any mixture of these.
 
 RUNS: dict[OutageKind, list[dict[str, Any]]] = {
-    OutageKind.FAILED: [{}, {"state": State.TIMED_OUT}],
-    OutageKind.MISSED: [{"state": State.MISSED, "reason": Reason.OUTSIDE_WINDOW, **NEVER_RAN}],
+    OutageKind.FAILED: [{}, {"state": ExecutionState.TIMED_OUT}],
+    OutageKind.MISSED: [{"state": ExecutionState.MISSED, "reason": Reason.OUTSIDE_WINDOW, **NEVER_RAN}],
     OutageKind.LATE: [
-        {"state": State.RUNNING, "finished": None},
-        {"state": State.QUEUED, "finished": None, **NEVER_RAN},
+        {"state": ExecutionState.RUNNING, "finished": None},
+        {"state": ExecutionState.QUEUED, "finished": None, **NEVER_RAN},
     ],
-    OutageKind.LONG: [{"state": State.RUNNING, "finished": None}],
+    OutageKind.LONG: [{"state": ExecutionState.RUNNING, "finished": None}],
 }
 """The last run of an outage that lasts."""
 
@@ -223,7 +223,9 @@ class Story:
         )
         world.job(name, expected=MINUTE // 2)
         slow = problem in (OutageKind.LATE, OutageKind.LONG) and (was_over or is_over)
-        await world.ran(name, **{"state": State.SUCCESS, "exit_code": 0} if slow else chance.choice(RUNS[problem]))
+        await world.ran(
+            name, **{"state": ExecutionState.SUCCESS, "exit_code": 0} if slow else chance.choice(RUNS[problem])
+        )
         again = was_over and not is_over
         world.state(
             subject, subject.flapping, ended=NOW if is_over else 0, since=NOW if again else subject.outage.since

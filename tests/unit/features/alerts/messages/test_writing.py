@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import Obstacle, Reason, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import ExecutionState, Obstacle, Reason, Trigger, TriggerOrigin
 from dkronpy.features.alerts.messages.details import NOTHING_TO_DO_ADVICE
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.storage.history.contract import HistoryError
@@ -19,7 +19,9 @@ from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, SECOND
 async def test_a_failed_run() -> None:
     world = World()
     world.job("backup", displayname="Nightly backup", owner="db team")
-    await world.ran("backup", DUE - 3 * DAY, state=State.SUCCESS, node="db2", finished=DUE - 3 * DAY + 12 * MINUTE)
+    await world.ran(
+        "backup", DUE - 3 * DAY, state=ExecutionState.SUCCESS, node="db2", finished=DUE - 3 * DAY + 12 * MINUTE
+    )
     world.job(
         "backup",
         displayname="Nightly backup",
@@ -80,9 +82,9 @@ async def test_without_a_dashboard_it_names_the_command() -> None:
         ({"exit_code": 250}, "x failed on db1: exit code 250"),
         ({"exit_code": None, "error": "no such user: bob"}, "x failed on db1: no such user: bob"),
         ({"exit_code": None}, "x failed on db1"),
-        ({"state": State.TIMED_OUT, "error": "ran too long"}, "x timed out on db1: ran too long"),
-        ({"state": State.KILLED, "error": "killed by anna"}, "x was killed on db1: killed by anna"),
-        ({"state": State.LOST, "error": "db1 is gone", "exit_code": None}, "x was lost on db1: db1 is gone"),
+        ({"state": ExecutionState.TIMED_OUT, "error": "ran too long"}, "x timed out on db1: ran too long"),
+        ({"state": ExecutionState.KILLED, "error": "killed by anna"}, "x was killed on db1: killed by anna"),
+        ({"state": ExecutionState.LOST, "error": "db1 is gone", "exit_code": None}, "x was lost on db1: db1 is gone"),
     ],
 )
 async def test_headlines_of_failures(fields: dict[str, object], headline: str) -> None:
@@ -97,9 +99,11 @@ async def test_a_run_on_several_nodes() -> None:
     world.job("x")
     for node in ("a", "b", "c"):
         good = node == "c"
-        await world.ran("x", node=node, state=State.SUCCESS if good else State.FAILED, exit_code=0 if good else 3)
+        await world.ran(
+            "x", node=node, state=ExecutionState.SUCCESS if good else ExecutionState.FAILED, exit_code=0 if good else 3
+        )
     await world.ran("x", node="d", attempt=1)
-    await world.ran("x", node="d", attempt=2, state=State.SUCCESS, exit_code=0)
+    await world.ran("x", node="d", attempt=2, state=ExecutionState.SUCCESS, exit_code=0)
     said = await world.text(failed("x"))
     assert said.startswith("x failed on 2 of 4 nodes: exit code 3\n")
     assert "Failed on: a, b\n" in said
@@ -116,7 +120,7 @@ async def test_a_run_on_several_nodes() -> None:
 async def test_runs_that_did_not_take_place(reason: Reason, error: str, headline: str, advice: str) -> None:
     world = World()
     world.job("x")
-    await world.ran("x", attempt=0, node="", state=State.MISSED, reason=reason, error=error, started=None)
+    await world.ran("x", attempt=0, node="", state=ExecutionState.MISSED, reason=reason, error=error, started=None)
     said = await world.text(failed("x", problem=OutageKind.MISSED, since=DUE))
     assert re.match(rf"x did not run: .*{re.escape(headline)}", said)
     assert advice in said
@@ -125,7 +129,7 @@ async def test_runs_that_did_not_take_place(reason: Reason, error: str, headline
 async def test_a_missed_fire_in_a_shared_record() -> None:
     world = World()
     world.job("x")
-    fields = {"attempt": 0, "node": "", "state": State.SKIPPED, "reason": Reason.PAUSED, "started": None}
+    fields = {"attempt": 0, "node": "", "state": ExecutionState.SKIPPED, "reason": Reason.PAUSED, "started": None}
     await world.ran("x", DUE - HOUR, last=DUE, count=60, **fields)
     assert await world.title(failed("x", problem=OutageKind.MISSED)) == "x did not run: all scheduling was paused"
 
@@ -141,11 +145,11 @@ async def test_a_job_that_runs_elsewhere() -> None:
 async def test_a_run_that_is_late_or_too_long() -> None:
     world = World()
     world.job("x", expected=30 * MINUTE)
-    waits = {"attempt": 0, "node": "", "state": State.QUEUED, "reason": Reason.GROUP_FULL, "started": None}
+    waits = {"attempt": 0, "node": "", "state": ExecutionState.QUEUED, "reason": Reason.GROUP_FULL, "started": None}
     await world.ran("x", finished=None, obstacle=Obstacle(full_groups=("db",)), **waits)
     late = failed("x", problem=OutageKind.LATE, since=DUE)
     assert await world.title(late) == "x has not started: all places in db are taken"
-    await world.ran("x", DUE - HOUR, started=DUE - 40 * MINUTE, state=State.RUNNING, finished=None)
+    await world.ran("x", DUE - HOUR, started=DUE - 40 * MINUTE, state=ExecutionState.RUNNING, finished=None)
     about = {"group": DUE - HOUR, "last": DUE - HOUR}
     assert await world.title(failed("x", problem=OutageKind.LATE, **about)) == (
         "x started late on db1: 20m after it was due"
@@ -159,8 +163,8 @@ async def test_a_run_that_is_late_or_too_long() -> None:
 @pytest.mark.parametrize(
     ("newest", "says"),
     [
-        ({"state": State.LOST, "error": "its node was out of contact"}, "x was lost on db1"),
-        ({"state": State.SKIPPED, "attempt": 0, "node": "", "started": None}, "x has been running too long"),
+        ({"state": ExecutionState.LOST, "error": "its node was out of contact"}, "x was lost on db1"),
+        ({"state": ExecutionState.SKIPPED, "attempt": 0, "node": "", "started": None}, "x has been running too long"),
     ],
 )
 async def test_a_run_that_took_too_long_and_what_came_later(newest: dict[str, object], says: str) -> None:
@@ -175,7 +179,7 @@ async def test_a_run_that_took_too_long_and_what_came_later(newest: dict[str, ob
 async def test_a_run_that_failed_on_one_node_and_was_lost_on_another() -> None:
     world = World()
     world.job("x")
-    await world.ran("x", node="db1", state=State.LOST, exit_code=None, error="db1 is gone")
+    await world.ran("x", node="db1", state=ExecutionState.LOST, exit_code=None, error="db1 is gone")
     await world.ran("x", node="db2", output=b"no space left")
     said = await world.text(failed("x"))
     assert said.startswith("x failed on 2 of 2 nodes: no space left")
@@ -185,7 +189,7 @@ async def test_a_run_that_failed_on_one_node_and_was_lost_on_another() -> None:
 async def test_fires_that_are_skipped_while_a_run_hangs() -> None:
     world = World()
     world.job("x")
-    await world.ran("x", attempt=0, node="", state=State.SKIPPED, reason=Reason.OVERLAP, started=None)
+    await world.ran("x", attempt=0, node="", state=ExecutionState.SKIPPED, reason=Reason.OVERLAP, started=None)
     for url in ("", URL):
         said = await world.text(failed("x", problem=OutageKind.MISSED, since=DUE, detail="a run hangs"), url=url)
         assert "earlier run hangs" in said
@@ -285,7 +289,7 @@ async def test_faults_of_the_cluster() -> None:
 async def test_an_unchanged_definition() -> None:
     world = World()
     world.job("x")
-    await world.ran("x", DUE - DAY, state=State.SUCCESS)
+    await world.ran("x", DUE - DAY, state=ExecutionState.SUCCESS)
     await world.ran("x")
     assert "Last worked: Sat 19 Dec, 02:31:12 CET, with the same definition\n" in await world.text(failed("x"))
 

@@ -11,7 +11,7 @@ from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import EarlyFires, JobState
 from dkronpy.core.model.records import Cursor, Pause, RunRecord, Sweep
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.planner.timing.exclusions import pack_fires
 from dkronpy.features.alerts.watchdog.overdue_fires import MAX_DECISION_DELAY_NS, OverdueFireDetector
@@ -103,7 +103,7 @@ async def test_accepts_every_outcome(outcome: dict[str, Any]) -> None:
 
 async def test_accepts_a_run_in_flight() -> None:
     follower = Follower()
-    running = Execution("report", FIRE, 1, "n1", State.RUNNING, fire=FIRE)
+    running = Execution("report", FIRE, 1, "n1", ExecutionState.RUNNING, fire=FIRE)
     follower.write(KEYS.run("report", FIRE), RunRecord((running,)))
     assert await follower.until(FIRE + 10 * MINUTE) == {}
 
@@ -111,7 +111,7 @@ async def test_accepts_a_run_in_flight() -> None:
 async def test_accepts_a_skipped_fire_that_only_the_history_knows() -> None:
     follower = Follower()
     await follower.history.open()
-    await follower.history.write([Execution("report", FIRE, 0, "", State.SKIPPED, fire=FIRE)], [])
+    await follower.history.write([Execution("report", FIRE, 0, "", ExecutionState.SKIPPED, fire=FIRE)], [])
     assert await follower.until(FIRE + 10 * MINUTE) == {}
 
 
@@ -119,7 +119,7 @@ async def test_accepts_a_record_that_its_copy_of_the_history_still_lacks(monkeyp
     follower = Follower()
 
     async def catch_up() -> None:
-        await follower.history.write([Execution("report", FIRE, 0, "", State.SKIPPED, fire=FIRE)], [])
+        await follower.history.write([Execution("report", FIRE, 0, "", ExecutionState.SKIPPED, fire=FIRE)], [])
 
     monkeypatch.setattr(follower.history, "catch_up", catch_up)
     assert await follower.until(FIRE + 10 * MINUTE) == {}

@@ -10,7 +10,7 @@ import pytest
 from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.names import to_job_name
 from dkronpy.core.model.requests import parse_execution
-from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import DkronDump, DumpError, dump_from_documents, dump_from_pairs
@@ -272,7 +272,7 @@ def test_ignores_duplicate_executions_and_those_of_other_jobs() -> None:
 def test_a_retry_that_ended_before_it_started_was_still_running() -> None:
     times = {"started_at": "2026-01-01T00:00:05Z", "finished_at": "2026-01-01T00:00:04Z"}
     (job,) = take(v4(), executions={"job1": [run(1, attempt=2, success=False, **times)]})
-    assert parse_execution(job.executions[0], "job1")[0].state is State.LOST
+    assert parse_execution(job.executions[0], "job1")[0].state is ExecutionState.LOST
 
 
 def test_output() -> None:
@@ -287,8 +287,8 @@ def test_output() -> None:
     assert first[1].data == b"gr\xfc\xc3\x9fe\n"
     assert second[1] is not None
     assert second[1].data == b"oldest\n"
-    assert (first[0].state, first[0].output_size) == (State.SUCCESS, 7)
-    assert (third[0].state, third[0].finished, third[1]) == (State.LOST, None, None)
+    assert (first[0].state, first[0].output_size) == (ExecutionState.SUCCESS, 7)
+    assert (third[0].state, third[0].finished, third[1]) == (ExecutionState.LOST, None, None)
 
 
 def test_keys_of_a_store() -> None:
