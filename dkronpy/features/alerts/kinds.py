@@ -49,7 +49,7 @@ SILENCES: Final = NamedKind("silences", Silence, _SILENCE_LIFE_CYCLE)
 ALARMS: Final = QuotedKind("alarms", Alarm, _ALARM_LIFE_CYCLE)
 ABSENCES: Final = QuotedKind("absences", LegacyAbsences, LOCAL_LIFE_CYCLE)
 """These records are unused, but the stores and backups of release 0.3.0 contain them."""
-GROWTH: Final = SingletonKind("growth", SingleNodeJobs, LOCAL_LIFE_CYCLE)
+SINGLE_NODE_JOBS: Final = SingletonKind("growth", SingleNodeJobs, LOCAL_LIFE_CYCLE)
 """This record lets `watchdog/growth.py` warn about jobs that run several times once the cluster has grown."""
 
-ALERT_RECORD_KINDS: Final = (CHANNELS, NOTIFICATIONS, SILENCES, ALARMS, ABSENCES, GROWTH)
+ALERT_RECORD_KINDS: Final = (CHANNELS, NOTIFICATIONS, SILENCES, ALARMS, ABSENCES, SINGLE_NODE_JOBS)

@@ -44,7 +44,7 @@ _WAITING_TEXTS: Final[dict[str, str]] = {
 _REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW})
 """The reasons for which an execution's `error` names nodes, and is appended to the explanation."""
 _SELF_EXPLAINING_REASONS: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
-"""Reasons for which the `error` of a skipped fire says everything, also in a record without an obstacle."""
+"""For these reasons, a skipped execution's `error` is already the whole explanation."""
 _EXIT_CODE_TEXTS: Final = {126: "the command is not executable", 127: "the command was not found"}
 _DEFAULT_ADVICE: Final = "If its work can't wait, run the job now."
 _ADVICE: Final[dict[str, str]] = {
@@ -60,7 +60,7 @@ _ADVICE: Final[dict[str, str]] = {
 
 
 def describe_obstacle(obstacle: Obstacle) -> str:
-    """Return the `error` of a record with this obstacle."""
+    """Return the `error` text for an execution that waits or is skipped because of this obstacle."""
     if obstacle.nodes:
         return f"it would have run on {', '.join(obstacle.nodes)}"
     if obstacle.otherwise:
@@ -121,7 +121,7 @@ def explain_failure(execution: Execution) -> str:
     code = execution.exit_code
     if execution.error or code is None or execution.state is not ExecutionState.FAILED:
         return execution.error
-    if execution.check:
+    if execution.check:  # the status of a Nagios check, such as "critical"
         return f"{execution.check} (exit code {code})"
     meaning = _EXIT_CODE_TEXTS.get(code) or describe_signal(code)
     return f"exit code {code} ({meaning})" if meaning else f"exit code {code}"

@@ -35,7 +35,8 @@ class AlertScope(CallerScope):
 
     @cached_property
     def _hidden_names(self) -> set[str]:
-        nodes = {member.name for member in self._members()} - {member.name for member in self.members}
+        visible_nodes = {member.name for member in self.members}
+        nodes = {member.name for member in self._members()} - visible_nodes
         return nodes | {name for name in self._mirror.table(CHANNELS) if not self.sees_channel(name)}
 
     def sees_silence(self, silence: Silence) -> bool:
@@ -44,8 +45,8 @@ class AlertScope(CallerScope):
         return all(getattr(seen, field) or not getattr(silence, field) for field in ("jobs", "nodes", "channels"))
 
     def redact_silence(self, silence: Silence) -> Silence:
-        """Return a silence without the names that the caller may not see. If it names only visible jobs, the caller may
-        have written it, so it keeps all its nodes and channels."""
+        """Return a silence without the names and patterns that match nothing that the caller may see. If it covers only
+        visible jobs, the caller may have written it, so it keeps all its nodes and channels."""
         if self._unlimited:
             return silence
         jobs = tuple(filter(self._visibility.sees_any, silence.jobs))
@@ -61,6 +62,6 @@ class AlertScope(CallerScope):
 
     @cached_property
     def _hosts(self) -> set[str]:
-        """The caller's nodes, and the hosts on which their jobs have failed last, which may be outside the cluster."""
+        """The visible nodes, and the hosts where the visible jobs failed last, which may be outside the cluster."""
         outages = (state_of(self._mirror, name).outage for name in self._visibility.jobs)
         return {member.name for member in self.members}.union(*(one.where for one in outages if one is not None))

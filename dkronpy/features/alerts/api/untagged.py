@@ -20,7 +20,7 @@ from dkronpy.api.cluster.join_command import nodes_of
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.requests import UntaggedPlacement, UntaggedRequest
-from dkronpy.features.alerts.kinds import GROWTH
+from dkronpy.features.alerts.kinds import SINGLE_NODE_JOBS
 from dkronpy.features.alerts.model import untagged as model
 from dkronpy.features.alerts.store.alarms import AlarmWriter
 from dkronpy.storage.catalog.writing import JobNotFoundError
@@ -92,7 +92,7 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
         jobs = (job.value for job in self._context.job_json.jobs())
         if model.is_single_node(nodes_of(self._cluster)):
             return [*filter(model.is_untagged, jobs)]
-        growth = self._mirror.get(GROWTH, None)
+        growth = self._mirror.get(SINGLE_NODE_JOBS, None)
         return (model.SingleNodeJobs() if growth is None else growth.value).find_undecided(jobs)
 
     async def _limit_to_one_node(self, named: Sequence[str], author: str) -> UntaggedChoiceSchema:

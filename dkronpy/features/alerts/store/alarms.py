@@ -8,7 +8,7 @@ import msgspec
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.kinds import ALARMS, GROWTH
+from dkronpy.features.alerts.kinds import ALARMS, SINGLE_NODE_JOBS
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.model.untagged import SingleNodeJobs
 from dkronpy.storage.catalog.mirror import Mirror
@@ -50,7 +50,7 @@ class AlarmWriter(Writer):
         def make(old: SingleNodeJobs | None) -> SingleNodeJobs:
             return SingleNodeJobs(created) if old is None else SingleNodeJobs(max(old.alone, created), old.accepted)
 
-        await self._update(GROWTH, None, make)
+        await self._update(SINGLE_NODE_JOBS, None, make)
 
     async def accept_untagged(self, created: TimeNs, *, by: str) -> None:
         """Record that the untagged jobs created up to this time are meant to run on every node, and need no alarm."""
@@ -62,4 +62,4 @@ class AlarmWriter(Writer):
             # The detail quotes the command that does this: `dkron cluster untagged all`.
             return self._audit(by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail="untagged: all")
 
-        await self._update(GROWTH, None, make, audit)
+        await self._update(SINGLE_NODE_JOBS, None, make, audit)

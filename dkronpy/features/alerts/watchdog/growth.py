@@ -15,7 +15,7 @@ from dkronpy.core.model.faults import Fault
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.kinds import GROWTH
+from dkronpy.features.alerts.kinds import SINGLE_NODE_JOBS
 from dkronpy.features.alerts.model import untagged
 from dkronpy.features.alerts.model.untagged import UNTAGGED_ALARM, SingleNodeJobs, is_single_node, is_untagged
 from dkronpy.features.alerts.store.alarms import AlarmWriter
@@ -62,7 +62,7 @@ class GrowthWatcher:
 
     def start(self) -> None:
         """Begin to watch the jobs. The mirror (the in-memory copy of the store) must be loaded."""
-        self.mirror.subscribe(self._on_changes, GROWTH, self.mirror.keys.job)
+        self.mirror.subscribe(self._on_changes, SINGLE_NODE_JOBS, self.mirror.keys.job)
         if self.alone_before and is_single_node(self.nodes()):
             self._mark_all_jobs()
 
@@ -106,7 +106,7 @@ class GrowthWatcher:
 
     @property
     def _stored_record(self) -> SingleNodeJobs | None:
-        stored = self.mirror.get(GROWTH, None)
+        stored = self.mirror.get(SINGLE_NODE_JOBS, None)
         return None if stored is None else stored.value
 
     def _mark_all_jobs(self) -> None:

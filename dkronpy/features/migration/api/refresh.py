@@ -1,4 +1,5 @@
-"""/v1/comparisons/refresh: makes the leader poll the schedulers from which jobs are being migrated."""
+"""/v1/comparisons/refresh: makes the leader poll the schedulers from which jobs are being migrated. A comparison sets a
+job's runs there beside the runs that this cluster would have started."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.whatif.timeline.bars import Bar
 from dkronpy.features.whatif.timeline.overlaps import Overlap
-from dkronpy.features.whatif.timeline.tracks import COMING_STATE, POSSIBLE_STATE, TimelineBuilder, TrackKind
+from dkronpy.features.whatif.timeline.tracks import FUTURE_STATE, POSSIBLE_STATE, TimelineBuilder, TrackKind
 
 MAX_OVERLAPS: Final = 50
 MAX_NAMES: Final = 20
@@ -29,7 +29,7 @@ class TimelineBarSchema(msgspec.Struct, frozen=True, gc=False, rename={"start": 
 
     start: Timestamp
     to: Timestamp
-    state: Annotated[str, one_of(*ExecutionState, COMING_STATE, POSSIBLE_STATE)]
+    state: Annotated[str, one_of(*ExecutionState, FUTURE_STATE, POSSIBLE_STATE)]
     """`coming`: a fire that is not due yet. `possible`: the same, but it may get another node or group. A run on
     several nodes has the worst of their states. `missed` includes fires that were skipped for lack of a node."""
     count: int

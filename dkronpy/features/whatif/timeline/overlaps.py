@@ -15,7 +15,7 @@ from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import IntervalSchedule, ShiftedSchedule
 from dkronpy.core.schedule.cron import CronSchedule
 from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs
-from dkronpy.features.whatif.timeline.tracks import COMING_STATE, RunInterval, TimelineBuilder, Track, TrackKind
+from dkronpy.features.whatif.timeline.tracks import FUTURE_STATE, RunInterval, TimelineBuilder, Track, TrackKind
 from dkronpy.util.work import IncrementalWork
 
 MIN_OVERLAP_NS: Final = {TrackKind.JOB: SECOND, TrackKind.GROUP: SECOND, TrackKind.NODE: MINUTE}
@@ -51,7 +51,7 @@ def find_overlap_periods(
 
     for interval in intervals:
         yield
-        # An interval with a count above 1 stands for several fires, not for the time that one run takes.
+        # The timeline merges runs that are too close to draw. Such an interval is not the duration of one run.
         if not interval.takes_slot or interval.count > 1 or interval.end - interval.start < shortest:
             continue
         if interval.start < busy_until.get(interval.job, 0) and _is_ignored(track, interval, jobs[interval.job]):
@@ -70,7 +70,7 @@ def find_overlap_periods(
 def _is_ignored(track: Track, interval: RunInterval, job: Job) -> bool:
     """Return whether to ignore a run that overlaps another run of its job. The job's own track shows that overlap."""
     if track.kind is TrackKind.GROUP:
-        return interval.state == COMING_STATE and not job.may_overlap
+        return interval.state == FUTURE_STATE and not job.may_overlap
     return track.kind is TrackKind.NODE
 
 
@@ -78,7 +78,7 @@ def _is_ignored(track: Track, interval: RunInterval, job: Job) -> bool:
 
 
 class Overlap(NamedTuple):
-    """The times at which the same jobs overlap, on one track or on several nodes alike."""
+    """The periods in which a set of jobs overlaps. If it does so on several nodes, `tracks` lists them all."""
 
     tracks: list[Track]
     jobs: frozenset[str]
@@ -101,7 +101,7 @@ def find_future_overlaps(
         intervals = (yield from timeline.past_intervals(track, track_runs)) + (yield from forecast.intervals_on(track))
         intervals.sort(key=attrgetter("start", "job"))
         for period in (yield from find_overlap_periods(track, intervals, timeline.jobs)):
-            if period.cause.state == COMING_STATE and period.end > start and any(name in names for name in period.jobs):
+            if period.cause.state == FUTURE_STATE and period.end > start and any(name in names for name in period.jobs):
                 jobs = frozenset(period.jobs)
                 key = track.kind, "" if track.kind is TrackKind.NODE else track.name, jobs
                 overlap = overlaps.setdefault(key, Overlap([track], jobs, []))
@@ -137,8 +137,10 @@ def _overlap_kinds(timeline: TimelineBuilder, job: Job) -> Iterator[TrackKind]:
     if (schedule := readable_schedule(job)) is not None and usual > _min_gap(schedule):
         yield TrackKind.JOB
     for kind in (TrackKind.GROUP, TrackKind.NODE):
-        if usual >= MIN_OVERLAP_NS[kind] and timeline.track_names(kind, job)[1]:
-            yield kind
+        if usual >= MIN_OVERLAP_NS[kind]:
+            _, is_certain = timeline.track_names(kind, job)
+            if is_certain:
+                yield kind
 
 
 def _min_gap(schedule: Schedule) -> DurationNs:

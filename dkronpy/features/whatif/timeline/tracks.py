@@ -26,7 +26,7 @@ from dkronpy.core.planner.timing.minutes import count_fires_by_interval
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 from dkronpy.util.work import IncrementalWork
 
-COMING_STATE: Final = "coming"
+FUTURE_STATE: Final = "coming"
 """The state of a fire that is not due yet."""
 POSSIBLE_STATE: Final = "possible"
 """The state of a future fire on a node or group that is only one of several candidates."""
@@ -34,9 +34,17 @@ MAX_FORECAST_STEPS: Final = 60_000
 """A step places one fire, or one burst of close fires, on one track."""
 MAX_FORECAST_STEPS_PER_JOB: Final = 10_000
 _STATES_WORST_FIRST: Final = (
-    ExecutionState.RUNNING, ExecutionState.DISPATCHED, ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.LOST, ExecutionState.KILLED, ExecutionState.MISSED,
-    ExecutionState.QUEUED, ExecutionState.SUCCESS, ExecutionState.SKIPPED,
-)  # fmt: skip
+    ExecutionState.RUNNING,
+    ExecutionState.DISPATCHED,
+    ExecutionState.FAILED,
+    ExecutionState.TIMED_OUT,
+    ExecutionState.LOST,
+    ExecutionState.KILLED,
+    ExecutionState.MISSED,
+    ExecutionState.QUEUED,
+    ExecutionState.SUCCESS,
+    ExecutionState.SKIPPED,
+)
 
 
 class TrackKind(StrEnum):
@@ -181,7 +189,7 @@ class TimelineBuilder:
         since = max(start - usual, self.now + 1)
         for fire, count in count_fires_by_interval(job, schedule, self.exclusions, since, end, unit):
             stop = max(fire + usual, fire - fire % unit + unit if count > 1 else fire)
-            yield RunInterval(fire, stop, job.name, COMING_STATE, count), 1 if arithmetic else max(count, 1)
+            yield RunInterval(fire, stop, job.name, FUTURE_STATE, count), 1 if arithmetic else max(count, 1)
 
     def past_intervals(self, track: Track, executions: Iterable[Execution]) -> IncrementalWork[list[RunInterval]]:
         """Return the intervals of executions on a track. One attempt on several nodes gives one interval, with the

@@ -112,11 +112,15 @@ class JobRecordWriter(Writer):
             elif name in self._mirror.states or self._mirror.last_job_deletion >= now:
                 edits = await self.list_edits(name)  # the newest edit is the deletion of an earlier job
                 previous_edit = edits[-1].since if edits else 0
-            else:  # A deleted job has a state as long as it has edits, so this name has no edits.
+            else:
+                # A deleted job keeps its state until its edits are gone. This name has no state, so it has no edits.
                 guards.append(Guard(keys.state(name), 0))
                 previous_edit = 0
-            # Edits are ordered by their time, so this edit must follow the previous edit even if a clock was ahead.
-            since = max(now, previous_edit + 1) if previous_edit or backdate is None else min(now, backdate)
+            if backdate is not None and not previous_edit:
+                since = min(now, backdate)
+            else:
+                # Edits are ordered by their time, so this edit must follow the previous one even if a clock was ahead.
+                since = max(now, previous_edit + 1)
             job = msgspec.structs.replace(job, since=since, created=since if old is None else old.created)
             guards += self._check_parents(job)
             operations: list[Operation] = []
@@ -146,8 +150,8 @@ class JobRecordWriter(Writer):
                 if await self._confirm_unchanged(keys.job(name), current):
                     return JobWriteResult(current, created=False)
                 continue
-            effect = IdempotentRequest(name, str(group or ""), created=old is None)
-            revision = await self._commit(guards, operations, effect)
+            idempotent_request = IdempotentRequest(name, str(group or ""), created=old is None)
+            revision = await self._commit(guards, operations, idempotent_request)
             if revision is None:
                 continue
             if changed:
@@ -215,6 +219,7 @@ class JobRecordWriter(Writer):
             if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
                 guards.append(Guard(keys.state(name), 0))
                 operations.append(Put(keys.state(name), encode(JobState())))
+            # Each kind of record declares what happens to it when its job is deleted.
             consequences = plan_cascade(self._mirror, name, self._mirror.jobs, lambda life_cycle: life_cycle.job)
             if await self._commit_deletion(guards, operations, consequences, by) is not None:
                 return current

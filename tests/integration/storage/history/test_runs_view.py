@@ -61,7 +61,8 @@ def time_of(value: Any) -> datetime | None:
 RUNS = [
     ran("a", T0 + 2 * SECOND, started=T0 + 2 * SECOND + 250_000_000, exit_code=0, output_size=4),
     ran(
-        "a", T0 + SECOND, ExecutionState.FAILED, node="", attempt=2, trigger=Trigger.MANUAL, exit_code=3, started=T0 + SECOND,
+        "a", T0 + SECOND, ExecutionState.FAILED, node="", attempt=2, trigger=Trigger.MANUAL, exit_code=3,
+        started=T0 + SECOND,
         finished=T0 + 91 * SECOND, error="a NUL: \0", origin=TriggerOrigin(by="ann", type="deploy"), reported="u-1",
     ),
     idle("a", T0),

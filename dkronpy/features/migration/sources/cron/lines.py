@@ -105,11 +105,12 @@ RECORD_COMMAND_PATTERN: Final = re.compile(
 )
 """Matches a call of `dkron record` up to the job's name."""
 RECORD_PREFIX_PATTERN: Final = re.compile(rf"(?:'[^']*|\S*(?:\s-m\s+)?){RECORD_COMMAND_PATTERN.pattern}\s+--\s+")
-"""Matches the whole prefix that `dkron import crontab --record` puts before a command."""
+"""Matches the prefix that `dkron import crontab --record` puts before a command, such as `dkron record backup -- `. The
+program may also be a quoted path or `python -m dkronpy`."""
 _COMMAND_PATTERN: Final = re.compile(r"(?:[^\\%]|\\.)*\\?", re.DOTALL)
 """Matches a command up to its first unescaped `%`."""
 _QUOTED_PATTERN: Final = re.compile(r"""\\.|'[^']*'|"(?:[^"\\]|\\.)*"|`[^`]*`|(?<!\S)#.*""", re.DOTALL)
-"""Text in which a shell looks for no brackets: in quotes, or in a comment."""
+"""Matches the parts of a shell command that are escaped, quoted or a comment."""
 
 
 def split_line(line: str, count: int) -> list[str]:
@@ -164,6 +165,6 @@ def sanitize_comment(command: str) -> str:
 
 
 def is_unfinished(command: str) -> bool:
-    """Whether a command ends within quotes or brackets, or before the format of `date +`."""
+    """Whether cron has cut a command off at a `%`: within quotes or brackets, or after the `+` of `date +%F`."""
     bare = _QUOTED_PATTERN.sub("x", command)
     return bool(re.search(r"""['"`]|\s\+$""", bare)) or bare.count("(") > bare.count(")")
