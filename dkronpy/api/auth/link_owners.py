@@ -210,9 +210,14 @@ class OwnerMaintenance:
 
     async def _ask_provider_if_due(self) -> None:
         # This is called far more often than it is due, so that a new leader asks soon.
-        if (now := asyncio.get_running_loop().time()) >= self._next_provider_check:
-            self._next_provider_check = now + PROVIDER_CHECK_INTERVAL_SECONDS
+        clock = asyncio.get_running_loop().time
+        if clock() < self._next_provider_check:
+            return
+        try:
             await self.ask_provider()
+        finally:
+            # The interval begins at the end, or a provider that hangs would be polled without a break.
+            self._next_provider_check = clock() + PROVIDER_CHECK_INTERVAL_SECONDS
 
     async def update_owners(self) -> None:
         """Update the links' owners, and delete the users who have neither links nor sessions. Raises StoreError."""

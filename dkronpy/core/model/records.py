@@ -140,7 +140,7 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def since(self) -> TimeNs:
-        """When the run was requested. A standby compares all records that it copies by an attribute of this name."""
+        """When the run was requested."""
         return self.asked or self.at
 
     @property

@@ -164,7 +164,7 @@ class _DsariConfigReader:
         return sections
 
 
-@dataclass
+@dataclass(eq=False, repr=False)  # A repr would show the passwords in the configuration.
 class _Section:
     """An object of the configuration, whose values are checked when they are read."""
 

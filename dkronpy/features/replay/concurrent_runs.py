@@ -54,8 +54,10 @@ class ConcurrentRuns:
         """Return placeholders for the other runs that the leader knew when it decided about `run`."""
         placeholders: list[Execution] = []
         for other in self.active_runs(job, at):
+            if other is run or not _was_decided_before(other, run, at, estimate):
+                continue
             placeholder = _to_placeholder(other, at, estimate)
-            if other is run or placeholder is None or not _was_decided_before(other, run, at, estimate):
+            if placeholder is None:
                 continue
             # Which groups the queued runs of another job wait for is uncertain just after an edit of that job.
             must_be_sure = estimate is OverlapEstimate.LEAST and placeholder.is_waiting and placeholder.job != job.name

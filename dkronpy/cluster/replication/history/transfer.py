@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 PATH: Final = "/lanes/history"
 CHUNK_BYTES = 1 << 20
 IDLE_TIMEOUT_SECONDS = 30.0
-_CONNECT_TIMEOUT_SECONDS: Final = 5.0
+_CONNECT_TIMEOUT_SECONDS: Final = 10.0
 _MAX_CHUNKS_IN_FLIGHT: Final = 4
 _CHUNKS_PER_FLUSH: Final = 32
 """The copy is flushed often, because one long flush would stall the store, which is on the same disk."""

@@ -244,11 +244,12 @@ def runs_twice(job: Job, migration: Migration, record: model.ComparisonRecord, n
     if not migration.cut or job.shadow or not job.is_scheduled:
         return False
     mismatches = [*record.mismatches, *(unmatched for machine in record.lanes.values() for unmatched in machine.lone)]
-    doubles = [
-        each for each in mismatches if each.cause is model.MismatchCause.STILL_ACTIVE and each.at > migration.cut
-    ]
+    doubles_by_node: dict[str, list[TimeNs]] = {}
+    for mismatch in mismatches:
+        if mismatch.cause is model.MismatchCause.STILL_ACTIVE and mismatch.at > migration.cut:
+            doubles_by_node.setdefault(mismatch.node, []).append(mismatch.at)
     for node, machine in record.lanes.items():
-        runs = sorted(each.at for each in doubles if each.node == node)
+        runs = sorted(doubles_by_node.get(node, ()))
         if runs and not machine.absent and machine.until > now - HOUR and not _has_stopped(machine, runs):
             return True
     return False
