@@ -6,6 +6,7 @@ import re
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -29,6 +30,12 @@ def tomorrow() -> datetime:
     return datetime.now(UTC).replace(hour=0, minute=0, second=0, microsecond=0) + timedelta(days=1)
 
 
+def shown(day, zone="UTC") -> str:
+    """Return a day as an explanation writes it: with its year, unless that is the current one."""
+    year = "" if day.year == datetime.now(ZoneInfo(zone)).year else f" {day.year}"
+    return f"{day.day} {day:%b}{year}"
+
+
 def ask(dashboard: Dashboard, day: datetime, time: str) -> None:
     """Ask about a time: choose the day, type the time, and press Enter."""
     dashboard.browser.put("#explain-day", f"{day:%Y-%m-%d}")
@@ -43,9 +50,9 @@ def test_the_answer_is_about_the_time_that_was_asked(dashboard: Dashboard) -> No
     browser.click(".tabs a", "Why?")
     now = datetime.now(UTC)
     first = day if f"{now:%H:%M:%S}" > "02:30:07" else now
-    browser.shows(f"{first.day} {first:%b}, 02:30:07 UTC: it will run on")
+    browser.shows(f"{shown(first)}, 02:30:07 UTC: it will run on")
     ask(dashboard, day, "15:22")
-    browser.shows("Not due", f"{day.day} {day:%b}, 15:22 UTC: no run is due.", "“At 02:30:07” in UTC")
+    browser.shows("Not due", f"{shown(day)}, 15:22 UTC: no run is due.", "“At 02:30:07” in UTC")
     slow = {"offline": False, "latency": 1500, "downloadThroughput": -1, "uploadThroughput": -1}
     with browser.network():
         browser.command("Network.emulateNetworkConditions", slow)
@@ -53,7 +60,7 @@ def test_the_answer_is_about_the_time_that_was_asked(dashboard: Dashboard) -> No
             ask(dashboard, day, "0230")
             browser.shows("Looking it up…")
             assert "15:22 UTC" not in browser.text()
-            browser.shows("Will run", f"{day.day} {day:%b}, 02:30:07 UTC: it will run on")
+            browser.shows("Will run", f"{shown(day)}, 02:30:07 UTC: it will run on")
         finally:
             browser.command("Network.emulateNetworkConditions", {**slow, "latency": 0})
     assert browser.script("return document.querySelector('#explain-time').value") == "02:30"
@@ -70,7 +77,7 @@ def test_the_question_is_on_the_clock_that_the_page_shows(dashboard: Dashboard) 
     try:
         browser.shows("in Asia/Tokyo, the job’s time zone")
         ask(dashboard, day, "2:30")
-        browser.shows("Will run", f"{day.day} {day:%b}, 02:30 JST: it will run on")
+        browser.shows("Will run", f"{shown(day, 'Asia/Tokyo')}, 02:30 JST: it will run on")
     finally:
         browser.click("select option", "My time")
     browser.shows("your time zone", "it will run on")
