@@ -56,8 +56,9 @@ def read_rows(
 def _iterate_sync(batches: AsyncGenerator[Sequence[Row]]) -> Generator[Row]:
     """Yield the rows of an asynchronous generator, which only runs when the next batch is needed."""
 
-    async def next_batch() -> Sequence[Row]:
-        return await anext(batches, ())
+    async def next_batch() -> Sequence[Row] | None:
+        # Python 3.11 raises SystemError if the default is a tuple.
+        return await anext(batches, None)
 
     with asyncio.Runner() as runner:
         try:
