@@ -308,13 +308,13 @@ import asyncio, os, sys
 from pathlib import Path
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.history.sqlite.schema import APPLICATION_ID, MIGRATIONS
-from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 
 async def client(history, number):
     group = 0
     while True:
         group += 1
-        await history.write([Execution(f"job{number}", group, 1, "n", State.SUCCESS, finished=group)], [])
+        await history.write([Execution(f"job{number}", group, 1, "n", ExecutionState.SUCCESS, finished=group)], [])
         os.write(1, b"%d %d\\n" % (number, group))  # a line is whole or absent, also when it is the last
 
 async def main():
