@@ -160,11 +160,7 @@ paths:
       security:
       - {}
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: token
         in: path
         required: true
@@ -198,11 +194,7 @@ paths:
       security:
       - {}
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: token
         in: path
         required: true
@@ -753,7 +745,7 @@ paths:
         in: query
         schema: {type: string, default: 7d}
       - name: job
-        description: Only these jobs.
+        description: Only the comparisons of these jobs.
         in: query
         schema:
           type: array
@@ -1013,12 +1005,7 @@ paths:
         schema:
           type: string
           enum: [id, started_at, finished_at, group, attempt, job_name, node_name, success, state]
-      - name: _order
-        in: query
-        schema:
-          type: string
-          enum: [ASC, DESC]
-          default: DESC
+      - {$ref: '#/components/parameters/OrderDescending'}
       - name: limit
         in: query
         schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
@@ -1026,54 +1013,14 @@ paths:
         description: The `X-Next-Cursor` of the page before.
         in: query
         schema: {type: string}
-      - name: output_size_limit
-        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
-          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
-        in: query
-        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
-      - name: last_line
-        description: Include the last line of each output as `last_line`.
-        in: query
-        schema: {type: boolean, default: false}
-      - name: exit_code
-        description: One exit code or several, separated by commas. Pages of a search by this, `trigger`, `late` or `output` may hold
-          fewer than `limit`, or none, before the last one, which has no `X-Next-Cursor`; there is no `X-Total-Count`.
-        in: query
-        style: form
-        explode: false
-        schema:
-          type: array
-          items: {type: integer, minimum: -99999999, maximum: 999999999}
-      - name: trigger
-        description: One type of trigger or several, separated by commas.
-        in: query
-        style: form
-        explode: false
-        schema:
-          type: array
-          items: {type: string}
-      - name: output
-        description: A text that the stored output contains. Case matters, unless you add `ignore_case`. Only output that the caller may
-          see is searched.
-        in: query
-        schema: {type: string}
-      - name: ignore_case
-        description: Find `output` in upper and lower case, in any alphabet.
-        in: query
-        allowEmptyValue: true
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: late
-        description: Only first attempts of scheduled runs that started at least this long after they were due.
-        in: query
-        schema: {type: string, example: 5m}
-      - name: tags
-        description: Only executions of jobs that have these tags, as in `tags[role]=web:1`.
-        in: query
-        style: deepObject
-        explode: true
-        schema:
-          type: object
-          additionalProperties: {type: string}
+      - {$ref: '#/components/parameters/OutputSizeLimit'}
+      - {$ref: '#/components/parameters/LastLine'}
+      - {$ref: '#/components/parameters/ExitCode'}
+      - {$ref: '#/components/parameters/TriggerType'}
+      - {$ref: '#/components/parameters/OutputText'}
+      - {$ref: '#/components/parameters/IgnoreCase'}
+      - {$ref: '#/components/parameters/Late'}
+      - {$ref: '#/components/parameters/JobTags'}
       - name: status
         description: One state or several, separated by commas.
         in: query
@@ -1082,10 +1029,7 @@ paths:
         schema:
           type: array
           items: {$ref: '#/components/schemas/State'}
-      - name: run_id
-        description: Only the executions of this run.
-        in: query
-        schema: {$ref: '#/components/schemas/RunId'}
+      - {$ref: '#/components/parameters/RunId'}
       - name: group
         description: As `run_id`.
         in: query
@@ -1130,16 +1074,8 @@ paths:
       tags: [executions]
       summary: The execution with this id, whatever its job.
       parameters:
-      - name: execution
-        description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: output_size_limit
-        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
-          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
-        in: query
-        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      - {$ref: '#/components/parameters/Execution'}
+      - {$ref: '#/components/parameters/OutputSizeLimit'}
       responses:
         '200':
           description: OK.
@@ -1206,70 +1142,21 @@ paths:
       tags: [jobs]
       summary: The folders into which jobs can be sorted, with the number of jobs in each. The filters of `/v1/jobs` apply.
       parameters:
-      - name: q
-        description: Part of the name or of the display name.
-        in: query
-        schema: {type: string}
-      - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
-        in: query
-        schema: {type: string}
-      - name: status
-        in: query
-        schema:
-          type: string
-          enum: ['', untriggered, success, failed, partially_failed]
-      - name: disabled
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: shadow
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: counterpart
-        description: Jobs that have a counterpart in their old scheduler; or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: outage
-        description: Jobs that have failed, or did not run, and have not worked since; or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: flapping
-        description: Jobs that keep failing and recovering, or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: running
-        description: Jobs with a run in progress, or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: waiting
-        description: Jobs with a run that waits for its turn or for a node, or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: owner
-        in: query
-        schema: {type: string}
-      - name: group
-        description: A concurrency group of the job.
-        in: query
-        schema: {type: string}
-      - name: calendar
-        description: A calendar that the job names.
-        in: query
-        schema: {type: string}
-      - name: tags
-        in: query
-        style: deepObject
-        explode: true
-        schema:
-          type: object
-          additionalProperties: {type: string}
-      - name: metadata
-        in: query
-        style: deepObject
-        explode: true
-        schema:
-          type: object
-          additionalProperties: {type: string}
+      - {$ref: '#/components/parameters/q'}
+      - {$ref: '#/components/parameters/search'}
+      - {$ref: '#/components/parameters/status'}
+      - {$ref: '#/components/parameters/disabled'}
+      - {$ref: '#/components/parameters/shadow'}
+      - {$ref: '#/components/parameters/counterpart'}
+      - {$ref: '#/components/parameters/outage'}
+      - {$ref: '#/components/parameters/flapping'}
+      - {$ref: '#/components/parameters/running'}
+      - {$ref: '#/components/parameters/waiting'}
+      - {$ref: '#/components/parameters/owner'}
+      - {$ref: '#/components/parameters/group'}
+      - {$ref: '#/components/parameters/calendar'}
+      - {$ref: '#/components/parameters/tags'}
+      - {$ref: '#/components/parameters/metadata'}
       - name: by
         description: 'How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`, `tag`,
           `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.'
@@ -1339,11 +1226,7 @@ paths:
         in: path
         required: true
         schema: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
-      - name: take
-        description: Take the object over if a directory on the servers defines it.
-        in: query
-        allowEmptyValue: true
-        schema: {type: string}
+      - {$ref: '#/components/parameters/Take'}
       responses:
         '200':
           description: OK.
@@ -1390,11 +1273,7 @@ paths:
         in: path
         required: true
         schema: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
-      - name: take
-        description: Take the object over if a directory on the servers defines it.
-        in: query
-        allowEmptyValue: true
-        schema: {type: string}
+      - {$ref: '#/components/parameters/Take'}
       requestBody:
         content:
           application/json:
@@ -1456,70 +1335,21 @@ paths:
       tags: [jobs]
       summary: All jobs, or those that match all filters. `tags[KEY]=VALUE` and `metadata[KEY]=VALUE` are filters, too.
       parameters:
-      - name: q
-        description: Part of the name or of the display name.
-        in: query
-        schema: {type: string}
-      - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
-        in: query
-        schema: {type: string}
-      - name: status
-        in: query
-        schema:
-          type: string
-          enum: ['', untriggered, success, failed, partially_failed]
-      - name: disabled
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: shadow
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: counterpart
-        description: Jobs that have a counterpart in their old scheduler; or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: outage
-        description: Jobs that have failed, or did not run, and have not worked since; or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: flapping
-        description: Jobs that keep failing and recovering, or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: running
-        description: Jobs with a run in progress, or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: waiting
-        description: Jobs with a run that waits for its turn or for a node, or all others.
-        in: query
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: owner
-        in: query
-        schema: {type: string}
-      - name: group
-        description: A concurrency group of the job.
-        in: query
-        schema: {type: string}
-      - name: calendar
-        description: A calendar that the job names.
-        in: query
-        schema: {type: string}
-      - name: tags
-        in: query
-        style: deepObject
-        explode: true
-        schema:
-          type: object
-          additionalProperties: {type: string}
-      - name: metadata
-        in: query
-        style: deepObject
-        explode: true
-        schema:
-          type: object
-          additionalProperties: {type: string}
+      - {$ref: '#/components/parameters/q'}
+      - {$ref: '#/components/parameters/search'}
+      - {$ref: '#/components/parameters/status'}
+      - {$ref: '#/components/parameters/disabled'}
+      - {$ref: '#/components/parameters/shadow'}
+      - {$ref: '#/components/parameters/counterpart'}
+      - {$ref: '#/components/parameters/outage'}
+      - {$ref: '#/components/parameters/flapping'}
+      - {$ref: '#/components/parameters/running'}
+      - {$ref: '#/components/parameters/waiting'}
+      - {$ref: '#/components/parameters/owner'}
+      - {$ref: '#/components/parameters/group'}
+      - {$ref: '#/components/parameters/calendar'}
+      - {$ref: '#/components/parameters/tags'}
+      - {$ref: '#/components/parameters/metadata'}
       - name: by
         description: 'How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`, `tag`,
           `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.'
@@ -1536,12 +1366,7 @@ paths:
           enum: [id, name, displayname, schedule, timezone, owner, executor, disabled, status, success_count, error_count, last_success,
             last_error, next]
           default: name
-      - name: _order
-        in: query
-        schema:
-          type: string
-          enum: [ASC, DESC]
-          default: ASC
+      - {$ref: '#/components/parameters/OrderAscending'}
       - name: _start
         description: First job of the slice, counted from 0.
         in: query
@@ -1574,27 +1399,10 @@ paths:
       tags: [jobs]
       summary: Merge the body into the job that it names (RFC 7396), or create the job.
       parameters:
-      - name: take
-        description: Take the object over if a directory on the servers defines it.
-        in: query
-        allowEmptyValue: true
-        schema: {type: string}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
-      - name: If-Match
-        in: header
-        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
-        schema: {type: string}
-      - name: If-None-Match
-        in: header
-        description: '`*`: only create it, and respond with 412 if it already exists.'
-        schema: {type: string}
+      - {$ref: '#/components/parameters/Take'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
+      - {$ref: '#/components/parameters/IfMatch'}
+      - {$ref: '#/components/parameters/IfNoneMatch'}
       requestBody:
         description: 'The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings,
           strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list.'
@@ -1661,32 +1469,11 @@ paths:
       description: Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named in
         `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
       parameters:
-      - name: take
-        description: Take the object over if a directory on the servers defines it.
-        in: query
-        allowEmptyValue: true
-        schema: {type: string}
-      - name: runoncreate
-        description: Run the job as soon as it is stored.
-        in: query
-        allowEmptyValue: true
-        schema: {type: string}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
-      - name: If-Match
-        in: header
-        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
-        schema: {type: string}
-      - name: If-None-Match
-        in: header
-        description: '`*`: only create it, and respond with 412 if it already exists.'
-        schema: {type: string}
+      - {$ref: '#/components/parameters/Take'}
+      - {$ref: '#/components/parameters/RunOnCreate'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
+      - {$ref: '#/components/parameters/IfMatch'}
+      - {$ref: '#/components/parameters/IfNoneMatch'}
       requestBody:
         description: 'The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings,
           strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list.'
@@ -1734,24 +1521,10 @@ paths:
       summary: Delete a job without dependents. Its runs in flight continue. When they have ended, its history is deleted. Returns the
         deleted job.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: take
-        description: Take the object over if a directory on the servers defines it.
-        in: query
-        allowEmptyValue: true
-        schema: {type: string}
-      - name: If-Match
-        in: header
-        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
-        schema: {type: string}
-      - name: If-None-Match
-        in: header
-        description: '`*`: only create it, and respond with 412 if it already exists.'
-        schema: {type: string}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Take'}
+      - {$ref: '#/components/parameters/IfMatch'}
+      - {$ref: '#/components/parameters/IfNoneMatch'}
       responses:
         '200':
           description: OK.
@@ -1773,11 +1546,7 @@ paths:
       tags: [jobs]
       summary: A job.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -1800,32 +1569,11 @@ paths:
       tags: [jobs]
       summary: Merge the body into the job (RFC 7396). null resets a field to its default.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: take
-        description: Take the object over if a directory on the servers defines it.
-        in: query
-        allowEmptyValue: true
-        schema: {type: string}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
-      - name: If-Match
-        in: header
-        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
-        schema: {type: string}
-      - name: If-None-Match
-        in: header
-        description: '`*`: only create it, and respond with 412 if it already exists.'
-        schema: {type: string}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Take'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
+      - {$ref: '#/components/parameters/IfMatch'}
+      - {$ref: '#/components/parameters/IfNoneMatch'}
       requestBody:
         description: 'The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings,
           strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list.'
@@ -1872,19 +1620,8 @@ paths:
       tags: [jobs]
       summary: Run the job now, even if it is disabled, or at a later time. Returns before the run has started.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
       requestBody:
         content:
           application/json:
@@ -1939,37 +1676,12 @@ paths:
       tags: [jobs]
       summary: Create or replace the job. The body must not contain another name.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: take
-        description: Take the object over if a directory on the servers defines it.
-        in: query
-        allowEmptyValue: true
-        schema: {type: string}
-      - name: runoncreate
-        description: Run the job as soon as it is stored.
-        in: query
-        allowEmptyValue: true
-        schema: {type: string}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
-      - name: If-Match
-        in: header
-        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
-        schema: {type: string}
-      - name: If-None-Match
-        in: header
-        description: '`*`: only create it, and respond with 412 if it already exists.'
-        schema: {type: string}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Take'}
+      - {$ref: '#/components/parameters/RunOnCreate'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
+      - {$ref: '#/components/parameters/IfMatch'}
+      - {$ref: '#/components/parameters/IfNoneMatch'}
       requestBody:
         description: 'The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings,
           strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list.'
@@ -2035,11 +1747,7 @@ paths:
       tags: [notifications]
       summary: Withdraw the acknowledgement of a job's failure. Returns the silence as it was.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -2060,19 +1768,8 @@ paths:
       tags: [notifications]
       summary: Acknowledge the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
       requestBody:
         content:
           application/json:
@@ -2113,11 +1810,7 @@ paths:
       tags: [jobs]
       summary: Start no more fires of the job's backfill. Runs in flight continue.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -2138,11 +1831,7 @@ paths:
       tags: [jobs]
       summary: The job's newest backfill and its progress.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -2160,19 +1849,8 @@ paths:
       tags: [jobs]
       summary: Start a backfill, which runs past fires of the job's schedule, even if it is disabled. Returns at once.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
       requestBody:
         required: true
         content:
@@ -2226,11 +1904,7 @@ paths:
       summary: Who changed the job's definition, when and how, newest first. The changes of a deleted job remain available until its history
         is deleted.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -2252,11 +1926,7 @@ paths:
       tags: [jobs]
       summary: How the job compares with its old scheduler, with each machine and the newest differences.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: agreed_for
         description: For how long the sides must agree for a job to be green.
         in: query
@@ -2281,11 +1951,7 @@ paths:
       tags: [jobs]
       summary: Forget the job's counterpart and its comparison. Both sides stay as they are.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '204': {description: No Content.}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -2302,11 +1968,7 @@ paths:
       tags: [jobs]
       summary: Say where the job's old scheduler has it. The cluster then watches it there, and can cut it over.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       requestBody:
         required: true
         content:
@@ -2331,11 +1993,7 @@ paths:
       tags: [executions]
       summary: Delete the job's finished executions and set its counters to zero.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: The executions have been deleted. Returns the job.
@@ -2372,23 +2030,14 @@ paths:
       description: 'As in Dkron, these are the executions that run or have ended, and each has a `started_at`: one that failed before
         its node reported a start has the time when it ended. With `skipped` or `status`, the list is that of `/v1/executions?job=NAME`.'
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: _sort
         description: Sorts the executions within each page.
         in: query
         schema:
           type: string
           enum: [id, started_at, finished_at, group, attempt, job_name, node_name, success, state]
-      - name: _order
-        in: query
-        schema:
-          type: string
-          enum: [ASC, DESC]
-          default: DESC
+      - {$ref: '#/components/parameters/OrderDescending'}
       - name: limit
         in: query
         schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
@@ -2396,54 +2045,14 @@ paths:
         description: The `X-Next-Cursor` of the page before.
         in: query
         schema: {type: string}
-      - name: output_size_limit
-        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
-          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
-        in: query
-        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
-      - name: last_line
-        description: Include the last line of each output as `last_line`.
-        in: query
-        schema: {type: boolean, default: false}
-      - name: exit_code
-        description: One exit code or several, separated by commas. Pages of a search by this, `trigger`, `late` or `output` may hold
-          fewer than `limit`, or none, before the last one, which has no `X-Next-Cursor`; there is no `X-Total-Count`.
-        in: query
-        style: form
-        explode: false
-        schema:
-          type: array
-          items: {type: integer, minimum: -99999999, maximum: 999999999}
-      - name: trigger
-        description: One type of trigger or several, separated by commas.
-        in: query
-        style: form
-        explode: false
-        schema:
-          type: array
-          items: {type: string}
-      - name: output
-        description: A text that the stored output contains. Case matters, unless you add `ignore_case`. Only output that the caller may
-          see is searched.
-        in: query
-        schema: {type: string}
-      - name: ignore_case
-        description: Find `output` in upper and lower case, in any alphabet.
-        in: query
-        allowEmptyValue: true
-        schema: {$ref: '#/components/schemas/Switch'}
-      - name: late
-        description: Only first attempts of scheduled runs that started at least this long after they were due.
-        in: query
-        schema: {type: string, example: 5m}
-      - name: tags
-        description: Only executions of jobs that have these tags, as in `tags[role]=web:1`.
-        in: query
-        style: deepObject
-        explode: true
-        schema:
-          type: object
-          additionalProperties: {type: string}
+      - {$ref: '#/components/parameters/OutputSizeLimit'}
+      - {$ref: '#/components/parameters/LastLine'}
+      - {$ref: '#/components/parameters/ExitCode'}
+      - {$ref: '#/components/parameters/TriggerType'}
+      - {$ref: '#/components/parameters/OutputText'}
+      - {$ref: '#/components/parameters/IgnoreCase'}
+      - {$ref: '#/components/parameters/Late'}
+      - {$ref: '#/components/parameters/JobTags'}
       - name: status
         description: One state or several, separated by commas.
         in: query
@@ -2452,10 +2061,7 @@ paths:
         schema:
           type: array
           items: {$ref: '#/components/schemas/State'}
-      - name: run_id
-        description: Only the executions of this run.
-        in: query
-        schema: {$ref: '#/components/schemas/RunId'}
+      - {$ref: '#/components/parameters/RunId'}
       - name: group
         description: As `run_id`.
         in: query
@@ -2504,11 +2110,7 @@ paths:
       summary: Add finished executions from another system to the job's history. If one execution is invalid, none is written. Writing
         them again changes nothing.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: count
         description: 'Also add each execution once to the job''s counters and statistics. Send them in the order in which they ended:
           one that ended before the last counted one is stored, but not counted.'
@@ -2545,21 +2147,9 @@ paths:
       tags: [executions]
       summary: An execution.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: execution
-        description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: output_size_limit
-        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
-          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
-        in: query
-        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Execution'}
+      - {$ref: '#/components/parameters/OutputSizeLimit'}
       responses:
         '200':
           description: OK.
@@ -2581,16 +2171,8 @@ paths:
       summary: End an execution by sending TERM to its whole process group, and KILL after its grace period. Returns the execution. It
         may not have ended yet.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: execution
-        description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Execution'}
       responses:
         '200':
           description: OK.
@@ -2612,16 +2194,8 @@ paths:
       tags: [executions]
       summary: An execution's output, byte for byte, or a live stream of it.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: execution
-        description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Execution'}
       - name: offset
         description: The first byte to return. A negative number counts from the end.
         in: query
@@ -2672,11 +2246,7 @@ paths:
       tags: [schedules]
       summary: Why the job ran, did not run, ran late or will run in the second of the given time, and who was notified.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: run
         description: The id of the run that `told` is about. Its time is then the default of `at`.
         in: query
@@ -2717,11 +2287,7 @@ paths:
       tags: [jobs]
       summary: Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       requestBody:
         content:
           application/json:
@@ -2753,11 +2319,7 @@ paths:
       tags: [jobs]
       summary: The job, and all its direct and indirect parents and dependents. Sorted by name.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -2776,11 +2338,7 @@ paths:
       tags: [executions]
       summary: The newest executions of a job as compact columns of equal length, newest first.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: limit
         in: query
         schema: {type: integer, minimum: 1, maximum: 5000, default: 2000}
@@ -2804,11 +2362,7 @@ paths:
       tags: [links]
       summary: A job's signed links, without their paths, the oldest first.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -2828,19 +2382,8 @@ paths:
       tags: [links]
       summary: Create a link that runs the job without a token until it expires, is revoked, or ends with its owner.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
       requestBody:
         content:
           application/json:
@@ -2892,11 +2435,7 @@ paths:
       tags: [links]
       summary: Revoke a link. Returns the link as it was.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: link
         description: The link's id.
         in: path
@@ -2922,11 +2461,7 @@ paths:
       tags: [links]
       summary: Take a link over, also one that has ended with its owner. It then belongs to the caller, and keeps its URL.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: link
         description: The link's id.
         in: path
@@ -2952,11 +2487,7 @@ paths:
       tags: [schedules]
       summary: The job's next fires. A disabled, expired or dependent job has none.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: count
         in: query
         schema: {type: integer, minimum: 1, maximum: 1000, default: 5}
@@ -2980,11 +2511,7 @@ paths:
       summary: The URL at which the runs of an external job can be reported without a token.
       description: The first request creates it. Needs a token with the scope `write`.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -3005,11 +2532,7 @@ paths:
       tags: [executions]
       summary: Replace the URL by a new one. The old one no longer works.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -3031,11 +2554,7 @@ paths:
       tags: [notifications]
       summary: Who is notified about a job, and of what. Returns the channels that the server would choose now.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -3056,11 +2575,7 @@ paths:
       description: The job has the executor `external`. Report a run when it starts, when it has ended, or both times. Reports may come
         late, repeatedly and in any order, to any server, also while there is no leader.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: id
         description: The id that the host gives to the run. It must be unique for the job.
         in: path
@@ -3112,11 +2627,7 @@ paths:
       tags: [executions]
       summary: Store part of the output of a run that was reported, or will be.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: id
         description: The id that the host gives to the run. It must be unique for the job.
         in: path
@@ -3154,19 +2665,8 @@ paths:
       tags: [jobs]
       summary: Run the job now, even if it is disabled, or at a later time. Returns before the run has started.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
       requestBody:
         content:
           application/json:
@@ -3223,25 +2723,10 @@ paths:
       summary: How far a run has come, and its executions. Every run is found from the moment it is triggered.
       description: An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is reused.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: run
-        description: The run's `run_id`.
-        in: path
-        required: true
-        schema: {$ref: '#/components/schemas/RunId'}
-      - name: output_size_limit
-        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
-          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
-        in: query
-        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
-      - name: last_line
-        description: Include the last line of each output as `last_line`.
-        in: query
-        schema: {type: boolean, default: false}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Run'}
+      - {$ref: '#/components/parameters/OutputSizeLimit'}
+      - {$ref: '#/components/parameters/LastLine'}
       responses:
         '200':
           description: OK.
@@ -3262,11 +2747,7 @@ paths:
       tags: [jobs]
       summary: Cancel a manual cutover, or a cutover whose fires don't wait yet. The old scheduler must be as it was.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: The job stays on its side.
@@ -3287,11 +2768,7 @@ paths:
       tags: [jobs]
       summary: Finish a manual cutover, after you have stopped or started the job at its old scheduler.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       requestBody:
         content:
           application/json:
@@ -3324,11 +2801,7 @@ paths:
       summary: Stop a shadow at its old scheduler, and run it here from the next fire on. Returns at once.
       description: Asking again changes nothing. Dependent jobs move with their parents.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       requestBody:
         content:
           application/json:
@@ -3360,27 +2833,10 @@ paths:
       tags: [jobs]
       summary: Disable an enabled job, or enable a disabled one.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
-      - name: If-Match
-        in: header
-        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
-        schema: {type: string}
-      - name: If-None-Match
-        in: header
-        description: '`*`: only create it, and respond with 412 if it already exists.'
-        schema: {type: string}
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
+      - {$ref: '#/components/parameters/IfMatch'}
+      - {$ref: '#/components/parameters/IfNoneMatch'}
       responses:
         '200':
           description: The stored job, with any warnings; with `runoncreate` also the group of its run.
@@ -3421,11 +2877,7 @@ paths:
       tags: [jobs]
       summary: A job's triggers whose runs have not started, the earliest first.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       responses:
         '200':
           description: OK.
@@ -3451,11 +2903,7 @@ paths:
       tags: [jobs]
       summary: Cancel a trigger whose run has not started. It is recorded as skipped, with the reason `cancelled`.
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: group
         description: The run's `run_id`.
         in: path
@@ -3683,11 +3131,7 @@ paths:
       security:
       - {}
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: token
         in: path
         required: true
@@ -3715,23 +3159,12 @@ paths:
       security:
       - {}
       parameters:
-      - name: job
-        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Job'}
       - name: token
         in: path
         required: true
         schema: {type: string, minLength: 1}
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
       responses:
         '200':
           description: The trigger is stored.
@@ -3835,11 +3268,7 @@ paths:
       tags: [cluster]
       summary: Remove a node that is gone for good. It counts as left, and a server is removed from an embedded store.
       parameters:
-      - name: node
-        description: The node's name.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Node'}
       responses:
         '204': {description: No Content.}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -3855,11 +3284,7 @@ paths:
       tags: [cluster]
       summary: A node, and the jobs that can run on it.
       parameters:
-      - name: node
-        description: The node's name.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Node'}
       - name: limit
         description: The most jobs to list.
         in: query
@@ -3883,11 +3308,7 @@ paths:
       tags: [cluster]
       summary: Drain a node, so that it gets no new runs. Runs in flight continue, and so do their retries on that node.
       parameters:
-      - name: node
-        description: The node's name.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Node'}
       responses:
         '200':
           description: OK.
@@ -3908,11 +3329,7 @@ paths:
       tags: [cluster]
       summary: The jobs that have no node, or fewer, while this one is drained, down or gone.
       parameters:
-      - name: node
-        description: The node's name.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Node'}
       - name: limit
         description: The most jobs in each list.
         in: query
@@ -3936,11 +3353,7 @@ paths:
       tags: [cluster]
       summary: Make a node leave the cluster and stop, also one that is not a server. Its runs in flight continue.
       parameters:
-      - name: node
-        description: The node's name.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Node'}
       responses:
         '200':
           description: The node has agreed to leave.
@@ -3964,11 +3377,7 @@ paths:
       tags: [cluster]
       summary: Stop draining a node.
       parameters:
-      - name: node
-        description: The node's name.
-        in: path
-        required: true
-        schema: {type: string, minLength: 1}
+      - {$ref: '#/components/parameters/Node'}
       responses:
         '200':
           description: OK.
@@ -4692,10 +4101,7 @@ paths:
       - name: limit
         in: query
         schema: {type: integer, minimum: 1, maximum: 100, default: 10}
-      - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
-        in: query
-        schema: {type: string}
+      - {$ref: '#/components/parameters/search'}
       responses:
         '200':
           description: OK.
@@ -4768,10 +4174,7 @@ paths:
         in: path
         required: true
         schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
-      - name: If-None-Match
-        in: header
-        description: '`*`: only create it, and respond with 412 if it already exists.'
-        schema: {type: string}
+      - {$ref: '#/components/parameters/IfNoneMatch'}
       requestBody:
         content:
           application/json:
@@ -5051,14 +4454,7 @@ paths:
       description: 'The caller must be allowed to run every job that the silence can cover: all jobs, if it names none. When it ends,
         channels are notified of what is still broken. A cluster has at most 1,000 silences.'
       parameters:
-      - name: Idempotency-Key
-        in: header
-        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
-          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
-          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
-          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
-          50,000. Routes that don''t list this header ignore it.'
-        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
       requestBody:
         required: true
         content:
@@ -5304,18 +4700,9 @@ paths:
           type: string
           enum: [group, job, node]
           default: job
-      - name: from
-        description: 'Default: six hours ago.'
-        in: query
-        schema: {type: string, format: date-time}
-      - name: to
-        description: 'From a minute to 32 days after `from`. Default: one day.'
-        in: query
-        schema: {type: string, format: date-time}
-      - name: cells
-        description: Into how many cells the period is divided. Short bars merge unless a whole cell lies between their starts.
-        in: query
-        schema: {type: integer, minimum: 10, maximum: 1000, default: 500}
+      - {$ref: '#/components/parameters/TimelineFrom'}
+      - {$ref: '#/components/parameters/TimelineTo'}
+      - {$ref: '#/components/parameters/TimelineCells'}
       - name: offset
         description: How many rows to skip.
         in: query
@@ -5323,24 +4710,10 @@ paths:
       - name: limit
         in: query
         schema: {type: integer, minimum: 1, maximum: 100, default: 50}
-      - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
-        in: query
-        schema: {type: string}
-      - name: group
-        description: A concurrency group of the job.
-        in: query
-        schema: {type: string}
-      - name: job
-        description: Only these jobs.
-        in: query
-        schema:
-          type: array
-          items: {type: string}
-      - name: node
-        description: Only this node, or the jobs that may run on it.
-        in: query
-        schema: {type: string}
+      - {$ref: '#/components/parameters/search'}
+      - {$ref: '#/components/parameters/group'}
+      - {$ref: '#/components/parameters/TimelineJob'}
+      - {$ref: '#/components/parameters/TimelineNode'}
       responses:
         '200':
           description: OK.
@@ -5360,32 +4733,12 @@ paths:
       summary: Where jobs will overlap if they take their usual time.
       description: The filters select jobs of which one must take part. Only jobs that the caller may see are considered.
       parameters:
-      - name: from
-        description: 'Default: six hours ago.'
-        in: query
-        schema: {type: string, format: date-time}
-      - name: to
-        description: 'From a minute to 32 days after `from`. Default: one day.'
-        in: query
-        schema: {type: string, format: date-time}
-      - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
-        in: query
-        schema: {type: string}
-      - name: group
-        description: A concurrency group of the job.
-        in: query
-        schema: {type: string}
-      - name: job
-        description: Only these jobs.
-        in: query
-        schema:
-          type: array
-          items: {type: string}
-      - name: node
-        description: Only this node, or the jobs that may run on it.
-        in: query
-        schema: {type: string}
+      - {$ref: '#/components/parameters/TimelineFrom'}
+      - {$ref: '#/components/parameters/TimelineTo'}
+      - {$ref: '#/components/parameters/search'}
+      - {$ref: '#/components/parameters/group'}
+      - {$ref: '#/components/parameters/TimelineJob'}
+      - {$ref: '#/components/parameters/TimelineNode'}
       responses:
         '200':
           description: OK.
@@ -5404,18 +4757,9 @@ paths:
       tags: [schedules]
       summary: Rewrite a job's schedule so that a fire moves, and show its fires and overlaps then. Writes nothing.
       parameters:
-      - name: from
-        description: 'Default: six hours ago.'
-        in: query
-        schema: {type: string, format: date-time}
-      - name: to
-        description: 'From a minute to 32 days after `from`. Default: one day.'
-        in: query
-        schema: {type: string, format: date-time}
-      - name: cells
-        description: Into how many cells the period is divided. Short bars merge unless a whole cell lies between their starts.
-        in: query
-        schema: {type: integer, minimum: 10, maximum: 1000, default: 500}
+      - {$ref: '#/components/parameters/TimelineFrom'}
+      - {$ref: '#/components/parameters/TimelineTo'}
+      - {$ref: '#/components/parameters/TimelineCells'}
       requestBody:
         description: Either `fire` and `to`, or `schedule`.
         required: true
@@ -5819,6 +5163,246 @@ components:
       type: http
       scheme: bearer
       description: A token of `--http-token-file`. Its scope is `read` or `write`.
+
+  parameters:
+    # Written by .ci/shapes.py: don't edit from here
+    q:
+      name: q
+      description: Part of the name or of the display name.
+      in: query
+      schema: {type: string}
+    search:
+      name: search
+      description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
+      in: query
+      schema: {type: string}
+    status:
+      name: status
+      in: query
+      schema:
+        type: string
+        enum: ['', untriggered, success, failed, partially_failed]
+    disabled:
+      name: disabled
+      in: query
+      schema: {$ref: '#/components/schemas/Switch'}
+    shadow:
+      name: shadow
+      in: query
+      schema: {$ref: '#/components/schemas/Switch'}
+    counterpart:
+      name: counterpart
+      description: Jobs that have a counterpart in their old scheduler; or all others.
+      in: query
+      schema: {$ref: '#/components/schemas/Switch'}
+    outage:
+      name: outage
+      description: Jobs that have failed, or did not run, and have not worked since; or all others.
+      in: query
+      schema: {$ref: '#/components/schemas/Switch'}
+    flapping:
+      name: flapping
+      description: Jobs that keep failing and recovering, or all others.
+      in: query
+      schema: {$ref: '#/components/schemas/Switch'}
+    running:
+      name: running
+      description: Jobs with a run in progress, or all others.
+      in: query
+      schema: {$ref: '#/components/schemas/Switch'}
+    waiting:
+      name: waiting
+      description: Jobs with a run that waits for its turn or for a node, or all others.
+      in: query
+      schema: {$ref: '#/components/schemas/Switch'}
+    owner:
+      name: owner
+      in: query
+      schema: {type: string}
+    group:
+      name: group
+      description: A concurrency group of the job.
+      in: query
+      schema: {type: string}
+    TimelineFrom:
+      name: from
+      description: 'Default: six hours ago.'
+      in: query
+      schema: {type: string, format: date-time}
+    TimelineTo:
+      name: to
+      description: 'From a minute to 32 days after `from`. Default: one day.'
+      in: query
+      schema: {type: string, format: date-time}
+    TimelineCells:
+      name: cells
+      description: Into how many cells the period is divided. Short bars merge unless a whole cell lies between their starts.
+      in: query
+      schema: {type: integer, minimum: 10, maximum: 1000, default: 500}
+    TimelineJob:
+      name: job
+      description: Only these jobs.
+      in: query
+      schema:
+        type: array
+        items: {type: string}
+    TimelineNode:
+      name: node
+      description: Only this node, or the jobs that may run on it.
+      in: query
+      schema: {type: string}
+    calendar:
+      name: calendar
+      description: A calendar that the job names.
+      in: query
+      schema: {type: string}
+    tags:
+      name: tags
+      in: query
+      style: deepObject
+      explode: true
+      schema:
+        type: object
+        additionalProperties: {type: string}
+    metadata:
+      name: metadata
+      in: query
+      style: deepObject
+      explode: true
+      schema:
+        type: object
+        additionalProperties: {type: string}
+    Job:
+      name: job
+      description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+      in: path
+      required: true
+      schema: {type: string, minLength: 1}
+    Node:
+      name: node
+      description: The node's name.
+      in: path
+      required: true
+      schema: {type: string, minLength: 1}
+    Run:
+      name: run
+      description: The run's `run_id`.
+      in: path
+      required: true
+      schema: {$ref: '#/components/schemas/RunId'}
+    RunId:
+      name: run_id
+      description: Only the executions of this run.
+      in: query
+      schema: {$ref: '#/components/schemas/RunId'}
+    Execution:
+      name: execution
+      description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
+      in: path
+      required: true
+      schema: {type: string, minLength: 1}
+    IdempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+        24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+        and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is refused
+        or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest 50,000. Routes
+        that don''t list this header ignore it.'
+      schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+    IfMatch:
+      name: If-Match
+      in: header
+      description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
+      schema: {type: string}
+    IfNoneMatch:
+      name: If-None-Match
+      in: header
+      description: '`*`: only create it, and respond with 412 if it already exists.'
+      schema: {type: string}
+    RunOnCreate:
+      name: runoncreate
+      description: Run the job as soon as it is stored.
+      in: query
+      allowEmptyValue: true
+      schema: {type: string}
+    Take:
+      name: take
+      description: Take the object over if a directory on the servers defines it.
+      in: query
+      allowEmptyValue: true
+      schema: {type: string}
+    ExitCode:
+      name: exit_code
+      description: One exit code or several, separated by commas. Pages of a search by this, `trigger`, `late` or `output` may hold fewer
+        than `limit`, or none, before the last one, which has no `X-Next-Cursor`; there is no `X-Total-Count`.
+      in: query
+      style: form
+      explode: false
+      schema:
+        type: array
+        items: {type: integer, minimum: -99999999, maximum: 999999999}
+    TriggerType:
+      name: trigger
+      description: One type of trigger or several, separated by commas.
+      in: query
+      style: form
+      explode: false
+      schema:
+        type: array
+        items: {type: string}
+    OutputText:
+      name: output
+      description: A text that the stored output contains. Case matters, unless you add `ignore_case`. Only output that the caller may see
+        is searched.
+      in: query
+      schema: {type: string}
+    IgnoreCase:
+      name: ignore_case
+      description: Find `output` in upper and lower case, in any alphabet.
+      in: query
+      allowEmptyValue: true
+      schema: {$ref: '#/components/schemas/Switch'}
+    JobTags:
+      name: tags
+      description: Only executions of jobs that have these tags, as in `tags[role]=web:1`.
+      in: query
+      style: deepObject
+      explode: true
+      schema:
+        type: object
+        additionalProperties: {type: string}
+    Late:
+      name: late
+      description: Only first attempts of scheduled runs that started at least this long after they were due.
+      in: query
+      schema: {type: string, example: 5m}
+    LastLine:
+      name: last_line
+      description: Include the last line of each output as `last_line`.
+      in: query
+      schema: {type: boolean, default: false}
+    OutputSizeLimit:
+      name: output_size_limit
+      description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a `limit`
+        beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
+      in: query
+      schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+    OrderAscending:
+      name: _order
+      in: query
+      schema:
+        type: string
+        enum: [ASC, DESC]
+        default: ASC
+    OrderDescending:
+      name: _order
+      in: query
+      schema:
+        type: string
+        enum: [ASC, DESC]
+        default: DESC
+    # to here.
 
   responses:
     BadRequest:

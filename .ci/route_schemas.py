@@ -41,6 +41,50 @@ COMMON_ERRORS = {
     507: "Full",
 }
 """The names of the responses in the `components` of openapi.yaml, by status."""
+NAMED_PARAMETERS = {
+    "q": ("listFolders", "q"),
+    "search": ("listFolders", "search"),
+    "status": ("listFolders", "status"),
+    "disabled": ("listFolders", "disabled"),
+    "shadow": ("listFolders", "shadow"),
+    "counterpart": ("listFolders", "counterpart"),
+    "outage": ("listFolders", "outage"),
+    "flapping": ("listFolders", "flapping"),
+    "running": ("listFolders", "running"),
+    "waiting": ("listFolders", "waiting"),
+    "owner": ("listFolders", "owner"),
+    "group": ("listFolders", "group"),
+    "TimelineFrom": ("timeline", "from"),
+    "TimelineTo": ("timeline", "to"),
+    "TimelineCells": ("timeline", "cells"),
+    "TimelineJob": ("timeline", "job"),
+    "TimelineNode": ("timeline", "node"),
+    "calendar": ("listFolders", "calendar"),
+    "tags": ("listFolders", "tags"),
+    "metadata": ("listFolders", "metadata"),
+    "Job": ("askTakeLink", "job"),
+    "Node": ("removeNode", "node"),
+    "Run": ("getRun", "run"),
+    "RunId": ("listExecutions", "run_id"),
+    "Execution": ("findExecution", "execution"),
+    "IdempotencyKey": ("patchNamedJob", "Idempotency-Key"),
+    "IfMatch": ("patchNamedJob", "If-Match"),
+    "IfNoneMatch": ("patchNamedJob", "If-None-Match"),
+    "RunOnCreate": ("createJob", "runoncreate"),
+    "Take": ("undefineGroup", "take"),
+    "ExitCode": ("listExecutions", "exit_code"),
+    "TriggerType": ("listExecutions", "trigger"),
+    "OutputText": ("listExecutions", "output"),
+    "IgnoreCase": ("listExecutions", "ignore_case"),
+    "JobTags": ("listExecutions", "tags"),
+    "Late": ("listExecutions", "late"),
+    "LastLine": ("listExecutions", "last_line"),
+    "OutputSizeLimit": ("listExecutions", "output_size_limit"),
+    "OrderAscending": ("listJobs", "_order"),
+    "OrderDescending": ("listExecutions", "_order"),
+}
+"""The parameters in the `components` of openapi.yaml, each with an operation that has it and its name there. Client
+generators name types after these components, so the released names must stay. New parameters need no entry."""
 ENTRY_PATTERN = re.compile(r"^([a-z0-9_.]+): (.*(?:\n +.*)*)", re.MULTILINE)
 """Matches `NAME: text` in a docstring, with its indented further lines."""
 
@@ -56,6 +100,22 @@ def describe_paths(registry: ResponseSchemas, describe_struct: Callable[[type], 
             writer = OperationWriter(declared, handler, registry, describe_struct)
             paths.setdefault(writer.path, {})[writer.method.lower()] = writer.describe(resource.tag)
     return {path: dict(sorted(paths[path].items())) for path in sorted(paths)}
+
+
+def extract_named_parameters(paths: Schema) -> Schema:
+    """Return the parameters for `components`, and replace each of their occurrences in `paths` with a reference."""
+    by_operation = {
+        each["operationId"]: each.get("parameters", []) for item in paths.values() for each in item.values()
+    }
+    components = {
+        component: next(parameter for parameter in by_operation[operation] if parameter["name"] == name)
+        for component, (operation, name) in NAMED_PARAMETERS.items()
+    }
+    for parameters in by_operation.values():
+        for component, parameter in components.items():
+            if parameter in parameters:
+                parameters[parameters.index(parameter)] = {"$ref": f"#/components/parameters/{component}"}
+    return components
 
 
 def _subclasses(base: type[Resource]) -> Iterator[type[Resource]]:

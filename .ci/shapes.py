@@ -21,7 +21,7 @@ import yaml
 from client_types import ClientTypes
 from pydantic import TypeAdapter
 from response_schemas import ResponseSchemas, field_docstrings, reference
-from route_schemas import describe_paths
+from route_schemas import describe_paths, extract_named_parameters
 
 from dkronpy.api.base.schemas import JOB_FIELDS, JobStateSchema
 from dkronpy.api.jobs.calendars import CalendarReviewSchema
@@ -342,14 +342,16 @@ def _record_in(type: Any) -> type[Document] | None:
 def generate_files() -> dict[Path, str]:
     """Return the new texts of openapi.yaml and of the client's types. The document only gets the schemas of responses
     to which its other parts refer."""
-    head, middle, tail = re.split(f"(?s) *{BEGIN_MARK}.*?{END_MARK}", OPENAPI_PATH.read_text())
+    head, components, middle, tail = re.split(f"(?s) *{BEGIN_MARK}.*?{END_MARK}", OPENAPI_PATH.read_text())
     registry = ResponseSchemas()
-    paths = _dump(describe_paths(registry, request_schema), indent="  ")
-    registry.add(re.findall(r"#/components/schemas/(\w+)", paths + middle + tail))
+    operations = describe_paths(registry, request_schema)
+    parameters = _dump(extract_named_parameters(operations), indent="    ")
+    paths = _dump(operations, indent="  ")
+    registry.add(re.findall(r"#/components/schemas/(\w+)", paths + parameters + middle + tail))
     schemas = job_schemas(registry) | option_schemas() | channel_schemas() | role_schemas() | calendar_schemas(registry)
     schemas |= dict(sorted(registry.named.items())) | execution_schemas(registry.named["Execution"])
     return {
-        OPENAPI_PATH: head + paths + middle + _dump(schemas, indent="    ") + tail,
+        OPENAPI_PATH: head + paths + components + parameters + middle + _dump(schemas, indent="    ") + tail,
         CLIENT_PATH: ClientTypes(schemas).module(),
     }
 

@@ -15,9 +15,14 @@ if TYPE_CHECKING:
 
 
 def add_agent_command(
-    commands: CommandParser, name: str, run: CommandHandler, summary: str, describe: Callable[[CommandParser], None]
+    commands: CommandParser,
+    name: str,
+    run: CommandHandler,
+    summary: str,
+    describe: Callable[[CommandParser], None],
+    dest: str = "words",
 ) -> None:
-    """Add a command that receives its arguments unparsed, in the attribute `words`. `describe` adds the command's texts
+    """Add a command that receives its arguments unparsed, in the attribute `dest`. `describe` adds the command's texts
     and options to a second parser, which only serves --help and shell completion."""
 
     def build_help_parser() -> CommandParser:
@@ -26,14 +31,14 @@ def add_agent_command(
         return parser
 
     def run_or_help(context: CommandContext, arguments: argparse.Namespace) -> int | None:
-        if {"-h", "--help"}.isdisjoint(arguments.words):
+        if {"-h", "--help"}.isdisjoint(getattr(arguments, dest)):
             return run(context, arguments)
         build_help_parser().print_help()
         return ExitCode.OK
 
     # No argument starts with this prefix, so argparse takes every option as a positional argument.
     command = commands.add_command(name, run_or_help, summary, parents=[], add_help=False, prefix_chars="\0")
-    command.add_argument("words", nargs=argparse.REMAINDER)
+    command.add_argument(dest, nargs=argparse.REMAINDER)
     command.build_help_parser = build_help_parser
 
 

@@ -22,7 +22,9 @@ running. A second TERM stops it at once."""
 
 
 def add_commands(commands: CommandParser) -> None:
-    add_agent_command(commands, "agent", run_agent, "run a node; with --server it is also a server", _describe_command)
+    summary = "run a node; with --server it is also a server"
+    # The record of each release lists the argument under this name.
+    add_agent_command(commands, "agent", run_agent, summary, _describe_command, dest="agent_arguments")
 
 
 def _describe_command(parser: CommandParser) -> None:
@@ -42,7 +44,7 @@ def run_agent(_context: CommandContext, arguments: Namespace) -> int:
     from dkronpy.cli.cluster.agent_requirements import check_requirements
     from dkronpy.cluster import config
 
-    options: list[str] = arguments.words
+    options: list[str] = arguments.agent_arguments
     early_hangups: list[int] = []
     # By default, these signals would end the process before the node has installed its handlers. HUP asks for a reload
     # and is remembered. USR1 can be ignored, because the node looks for trigger files at its start anyway.

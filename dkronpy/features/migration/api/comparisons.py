@@ -64,7 +64,7 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
     ) -> list[schemas.ComparisonSchema]:
         """How the shadows and the other jobs with a counterpart compare with their old schedulers, the worst first.
 
-        job: Only these jobs."""
+        job: Only the comparisons of these jobs."""
         if names:
             jobs = [self._require_compared(request, name) for name in names]
         else:
