@@ -5652,7 +5652,13 @@ components:
               default: all
               description: '`all`: one run of each parent together start one run. `any`: each run of a parent starts one.'
             window: {type: string, nullable: true, default: 1d, description: 'With `all`: how far apart the parents'' runs may end to count
-                together.'}
+                together, unless they have a common ancestor.'}
+            match:
+              type: string
+              enum: [oldest, newest, null]
+              nullable: true
+              default: oldest
+              description: 'With `all`: whether the `oldest` or the `newest` waiting run is used, of parents without a common ancestor.'
           nullable: true
           description: The parents whose runs start the job, instead of `parent_job` or a schedule.
         processors:
@@ -5851,7 +5857,13 @@ components:
               default: all
               description: '`all`: one run of each parent together start one run. `any`: each run of a parent starts one.'
             window: {type: string, nullable: true, default: 1d, description: 'With `all`: how far apart the parents'' runs may end to count
-                together.'}
+                together, unless they have a common ancestor.'}
+            match:
+              type: string
+              enum: [oldest, newest, null]
+              nullable: true
+              default: oldest
+              description: 'With `all`: whether the `oldest` or the `newest` waiting run is used, of parents without a common ancestor.'
           nullable: true
           description: The parents whose runs start the job, instead of `parent_job` or a schedule.
         processors:
@@ -6150,7 +6162,7 @@ components:
           nullable: true
     Dependency:
       type: object
-      required: [parents, require, window]
+      required: [parents, require, window, match]
       properties:
         parents:
           type: array
@@ -6159,6 +6171,9 @@ components:
           type: string
           enum: [all, any]
         window: {type: string}
+        match:
+          type: string
+          enum: [oldest, newest]
       nullable: true
     DependencyParent:
       type: object
@@ -7721,10 +7736,10 @@ components:
     ExecutionRecord:
       type: object
       description: An execution without its output.
-      required: [id, job_name, started_at, finished_at, success, node_name, group, run_id, attempt, state, fire_time, decided_at, not_before,
-        waited_for, reason, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at, exit_code, error, ended_by,
-        epoch, output_size, output_sha256, cpu_seconds, max_memory, return_data, check, last_fire_time, count, replaced, declined, env,
-        concurrency_group, parents, delay_seconds, external_id, earlier_run_id]
+      required: [id, job_name, started_at, finished_at, success, node_name, group, run_id, attempt, state, fire_time, scheduled_time, chain_time,
+        rerun_of, decided_at, not_before, waited_for, reason, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at,
+        exit_code, error, ended_by, epoch, output_size, output_sha256, cpu_seconds, max_memory, return_data, check, last_fire_time, count,
+        replaced, declined, env, concurrency_group, parents, delay_seconds, external_id, earlier_run_id]
       properties:
         id: {type: string}
         job_name: {type: string}
@@ -7737,6 +7752,10 @@ components:
         attempt: {type: integer}
         state: {$ref: '#/components/schemas/State'}
         fire_time: {type: string, format: date-time, nullable: true, description: When it should have started.}
+        scheduled_time: {type: string, format: date-time, nullable: true, description: 'The time that it works for: `fire_time`, except
+            in a rerun and in the steps after a rerun or a backfill.'}
+        chain_time: {type: string, format: date-time, nullable: true, description: The scheduled time of the first step of its chain.}
+        rerun_of: {type: string, description: The `run_id` of the run that it repeats; else empty.}
         decided_at: {type: string, format: date-time, nullable: true}
         not_before: {type: string, format: date-time, nullable: true, description: 'When a retry is due. For a run that has waited: when
             it was sent to its node. For a run that waits for a node: when it gives up.'}

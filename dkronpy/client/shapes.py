@@ -491,6 +491,12 @@ class Execution(TypedDict):
     state: str
     fire_time: str | None
     """When it should have started."""
+    scheduled_time: str | None
+    """The time that it works for: `fire_time`, except in a rerun and in the steps after a rerun or a backfill."""
+    chain_time: str | None
+    """The scheduled time of the first step of its chain."""
+    rerun_of: str
+    """The `run_id` of the run that it repeats; else empty."""
     decided_at: str | None
     not_before: str | None
     """When a retry is due. For a run that has waited: when it was sent to its node. For a run that waits for a node:

@@ -227,6 +227,12 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     state: StateName
     fire_time: Timestamp | None
     """When it should have started."""
+    scheduled_time: Timestamp | None
+    """The time that it works for: `fire_time`, except in a rerun and in the steps after a rerun or a backfill."""
+    chain_time: Timestamp | None
+    """The scheduled time of the first step of its chain."""
+    rerun_of: str
+    """The `run_id` of the run that it repeats; else empty."""
     decided_at: Timestamp | None
     not_before: Timestamp | None
     """When a retry is due. For a run that has waited: when it was sent to its node. For a run that waits for a node:
@@ -313,6 +319,9 @@ def describe_execution(execution: Execution, output: StoredOutput | None, with_o
         output_truncated=(output is not None and output.start > 0) if with_output else UNSET,
         state=execution.state,
         fire_time=time_or_null(execution.fire),
+        scheduled_time=time_or_null(execution.scheduled_time),
+        chain_time=time_or_null(execution.chain_time),
+        rerun_of=str(execution.rerun_of or ""),
         decided_at=time_or_null(execution.decided),
         not_before=time_or_null(execution.not_before),
         waited_for=execution.waited_for,

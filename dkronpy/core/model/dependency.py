@@ -41,6 +41,14 @@ class RequiredParents(StrEnum):
     """Each run of any parent starts one run."""
 
 
+class ParentMatch(StrEnum):
+    """Which waiting run of a parent is used, if no common ancestor decides that."""
+
+    OLDEST = "oldest"
+    NEWEST = "newest"
+    """The older runs are dropped."""
+
+
 class Parent(Document, frozen=True, gc=False, omit_defaults=True):
     """A parent and the outcome that its run must have. Users may write just the name, which means success."""
 
@@ -63,7 +71,9 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
     require: Annotated[RequiredParents, CHOICE] = RequiredParents.ALL
     """`all`: one run of each parent together start one run. `any`: each run of a parent starts one."""
     window: Duration = DAY
-    """With `all`: how far apart the parents' runs may end to count together."""
+    """With `all`: how far apart the parents' runs may end to count together, unless they have a common ancestor."""
+    match: Annotated[ParentMatch, CHOICE] = ParentMatch.OLDEST
+    """With `all`: whether the `oldest` or the `newest` waiting run is used, of parents without a common ancestor."""
 
     @classmethod
     def expand_shorthand(cls, data: Any) -> Any:

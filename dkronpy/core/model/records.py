@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.model.runs.execution import Execution, ParentRun, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import ChainContext, Execution, NodeResult, ParentRun, Trigger, TriggerOrigin
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Env, Text
 from dkronpy.core.values.units import TimeNs
@@ -132,6 +132,10 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     description: str = ""
     data: str = ""
     parents: tuple[ParentRun, ...] = ()
+    chain: ChainContext | None = None
+    rerun_of: int = 0
+    nodes: tuple[str, ...] = ()
+    kept: tuple[NodeResult, ...] = ()
 
     @property
     def is_planned(self) -> bool:
@@ -146,7 +150,18 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def origin(self) -> TriggerOrigin:
         """The details that the run's executions record."""
-        return TriggerOrigin(self.by, self.since, self.type, self.description, self.data, self.parents)
+        return TriggerOrigin(
+            self.by,
+            self.since,
+            self.type,
+            self.description,
+            self.data,
+            self.parents,
+            self.chain,
+            self.rerun_of,
+            self.nodes,
+            self.kept,
+        )
 
 
 class KillRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -182,7 +182,7 @@ def start_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             fire = backfill.fires[progress.started]
             group = scheduler.unused_run_id(name, now)
             origin = TriggerOrigin(backfill.by, backfill.since)
-            decision = Decision(job, fire, Trigger.BACKFILL, group=group, env=_schedule_env(job, fire), origin=origin)
+            decision = Decision(job, fire, Trigger.BACKFILL, group=group, env=schedule_env(job, fire), origin=origin)
             apply_decision(scheduler, step, decision, now)
             progress = replace(progress, started=progress.started + 1)
             in_flight += 1
@@ -204,7 +204,7 @@ def _can_start(scheduler: SchedulerState, step: Step, job: Job) -> bool:
     return missing is None or missing.reason is not Reason.NO_TARGET
 
 
-def _schedule_env(job: Job, fire: TimeNs) -> dict[str, str]:
+def schedule_env(job: Job, fire: TimeNs) -> dict[str, str]:
     """Return the environment that the job's schedules add to this fire."""
     if not any(entry.env for entry in job.schedules):
         return {}

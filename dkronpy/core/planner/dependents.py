@@ -13,6 +13,7 @@ from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import ParentRun, Trigger
+from dkronpy.core.planner.ancestry.parent_runs import as_parent_run
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
@@ -65,7 +66,7 @@ def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None
         if any(map(scheduler.has_unadopted_edit, run.dependents)):
             postponed.append(scheduler.ended_runs.popleft())
             continue
-        parent = ParentRun(run.job, run.group, run.ended_at)
+        parent = as_parent_run(run, scheduler.known_job(run.job))
         while run.dependents and step.has_room(3):
             name = run.dependents[0]
             run.dependents = run.dependents[1:]
@@ -111,7 +112,7 @@ def match_parent_runs(dependency: Dependency, met: Sequence[ParentRun], new: Par
     The oldest run of each parent is used first. A run is dropped when all runs of another parent are more than the
     window later, because it can never be matched."""
     queues: dict[str, list[ParentRun]] = {name: [] for name in dependency.names}
-    for run in sorted({*met, new}, key=lambda run: (run.at, run.group)):
+    for run in sorted(met if new in met else (*met, new), key=lambda run: (run.at, run.group)):
         if run.job in queues:
             queues[run.job].append(run)
     matched: _Runs = ()

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import RunRecord
-from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Reason
+from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, NodeResult, Reason
 from dkronpy.core.options.checks import CheckStatus, worst_status
 from dkronpy.core.values.units import TimeNs
 
@@ -183,6 +183,11 @@ class Run:
         ordered = sorted(self.executions.values(), key=lambda execution: execution.attempt)
         retried = {(each.attempt - 1, each.retry_of or each.node) for each in ordered if each.attempt > 1}
         return [each for each in ordered if (each.attempt, each.node) not in retried]
+
+    def node_results(self) -> list[NodeResult]:
+        """Return the result on each node, sorted by node. For a rerun, that includes the nodes that it left out."""
+        own = [NodeResult(each.node, each.success, each.return_data) for each in self.last_attempts() if each.node]
+        return sorted((*own, *(() if self.origin is None else self.origin.kept)), key=lambda result: result.node)
 
     def was_retried(self, execution: Execution) -> bool:
         """Return whether a later attempt replaces the execution."""

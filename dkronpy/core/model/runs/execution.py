@@ -29,6 +29,29 @@ class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
         return Usage(self.cpu + other.cpu, max(self.max_memory or 0, other.max_memory or 0) or None)
 
 
+class NodeResult(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """How the last attempt of a run on one node has ended."""
+
+    node: str
+    success: bool
+    return_data: str = ""
+
+
+class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """What a run inherits from the steps before it, and hands on to its dependents."""
+
+    time: TimeNs = 0
+    """The scheduled time of the chain's first step."""
+    ancestors: dict[str, int] = {}
+    """The runs from which it descends: the `group` of each, by job."""
+    past_time: TimeNs = 0
+    """In a backfill or a rerun, the scheduled time of this step and of all later ones."""
+    backfill: str = ""
+    """The job whose backfill has started the chain."""
+    side_runs: tuple[ParentRun, ...] = ()
+    """In a rerun, the runs of the branches that are not repeated, for later steps that have several parents."""
+
+
 # This class is not in dependency.py, because the runner needs it and must not load that module's validation.
 class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A run of a parent job that ended at `at`. It has started a dependent job, or waits for the other parents."""
@@ -36,6 +59,17 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     job: str
     group: int
     at: TimeNs = 0
+    scheduled_time: TimeNs = 0
+    """Releases up to 0.3.0 write neither this field nor the following ones."""
+    status: str = ""
+    """`success`, `failed` or `partially_failed`."""
+    parameters: dict[str, str] = {}
+    return_data: dict[str, str] = {}
+    """The JSON of each node that has returned any."""
+    incomplete: bool = False
+    """Whether parameters or return data are left out, because the store had no room for them."""
+    chain: ChainContext = ChainContext()
+    """It is only kept until the dependent job starts."""
 
 
 class ExecutionState(StrEnum):
@@ -181,6 +215,13 @@ class TriggerOrigin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     data: str = ""
     parents: tuple[ParentRun, ...] = ()
     """The parents' runs that started it."""
+    chain: ChainContext | None = None
+    rerun_of: int = 0
+    """The `group` of the run that it repeats. A rerun of a rerun names the first run, too."""
+    nodes: tuple[str, ...] = ()
+    """The nodes of a rerun. Without any, the job's tags pick them."""
+    kept: tuple[NodeResult, ...] = ()
+    """The results of the nodes that a rerun leaves out. They count towards its own result."""
 
 
 class Declined(msgspec.Struct, frozen=True, gc=False):
@@ -296,6 +337,36 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def trigger_type(self) -> str:
         """The type given with the trigger, or else the trigger's kind."""
         return self.origin.type if self.origin is not None and self.origin.type else self.trigger.value
+
+    @property
+    def chain(self) -> ChainContext:
+        """The run's place in its chain. A run that no parent has started begins one."""
+        if self.origin is not None and self.origin.chain is not None:
+            return self.origin.chain
+        if self.trigger is Trigger.BACKFILL:
+            return ChainContext(self.fire, past_time=self.fire, backfill=self.job)
+        parents = () if self.origin is None else self.origin.parents  # Releases up to 0.3.0 only store these.
+        return ChainContext(self.fire, {parent.job: parent.group for parent in parents})
+
+    @property
+    def scheduled_time(self) -> TimeNs:
+        """The time that the run works for: `fire`, except in a rerun and in the steps after a rerun or a backfill."""
+        return self.fire if self.origin is None else self.chain.past_time or self.fire
+
+    @property
+    def chain_time(self) -> TimeNs:
+        """The scheduled time of the chain's first step."""
+        return self.fire if self.origin is None else self.chain.time
+
+    @property
+    def is_for_past(self) -> bool:
+        """Whether the run is a rerun or part of a backfill, or a step after one of these."""
+        return self.origin is not None and self.chain.past_time != 0
+
+    @property
+    def rerun_of(self) -> int:
+        """The `group` of the run that this one repeats, or 0."""
+        return 0 if self.origin is None else self.origin.rerun_of
 
     @property
     def delay(self) -> DurationNs | None:

@@ -1,0 +1,1 @@
+"""What runs hand on to their dependents, which runs of several parents belong together, and reruns."""
