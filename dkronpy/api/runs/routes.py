@@ -23,13 +23,17 @@ from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.storage.history.contract import ExecutionQuery
 
-_RunInPath = Annotated[str, InPath(schema_ref("RunId")), Doc("The run's `run_id`.")]
+RunInPath = Annotated[str, InPath(schema_ref("RunId")), Doc("The run's `run_id`.")]
 
 
-def _parse_run_id(text: str) -> int:
+def parse_run_id(text: str) -> int:
     """Return the group of the run with this id. An invalid id gives 0, which no run has."""
     number = int(text) if text.isascii() and text.isdigit() and len(text) < 20 else 0
     return number if number <= MAX_RUN_ID else 0
+
+
+def no_run(name: str, id: str) -> HttpError:
+    return HttpError(404, f"job {name[:80]!r} has no run {id[:40]!r}")
 
 
 # ---- GET /v1/jobs/{job}/runs/{run}: a run, from the moment it is triggered until its history is deleted.
@@ -59,18 +63,18 @@ class RunResultSchema(msgspec.Struct, frozen=True):
 class RunRoutes(ContextResource, tag="executions"):
     @route("GET /v1/jobs/{job}/runs/{run}", Permission.VIEW, errors=[503])
     async def get_run(
-        self, request: Request, name: JobName, id: _RunInPath, limit: DeferredLimit, last_line: LastLineFlag
+        self, request: Request, name: JobName, id: RunInPath, limit: DeferredLimit, last_line: LastLineFlag
     ) -> RunResultSchema:
         """How far a run has come, and its executions. Every run is found from the moment it is triggered.
 
         An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is reused."""
-        group = _parse_run_id(id)
+        group = parse_run_id(id)
         found = await self._find(name, group)
         if found is None:  # another server may just have stored it
             await self._catalog.requests.wait_for_run(name, group)
             found = await self._find(name, group)
         if found is None:
-            raise HttpError(404, f"job {name[:80]!r} has no run {id[:40]!r}")
+            raise no_run(name, id)
         tail = output_tail(limit(), len(found))
         executions = await describe_with_output(self._context, request, found, tail, last_line)
         run = Run(found) if found else None
@@ -129,13 +133,13 @@ class TriggerRoutes(ContextResource, tag="jobs"):
         return self._list(request, [name])
 
     @route("DELETE /v1/jobs/{job}/triggers/{group}", Permission.RUN, errors=[409, 503, 507])
-    async def cancel_trigger(self, request: Request, name: JobName, id: _RunInPath) -> JsonResponse[TriggerSchema]:
+    async def cancel_trigger(self, request: Request, name: JobName, id: RunInPath) -> JsonResponse[TriggerSchema]:
         """Cancel a trigger whose run has not started. It is recorded as skipped, with the reason `cancelled`.
 
         200: The cancelled trigger.
         202: The leader has not cancelled it yet."""
         self._context.require_job(name)
-        group = _parse_run_id(id)
+        group = parse_run_id(id)
         trigger = self._mirror.triggers.get((name, group))
         if trigger is None:
             raise HttpError(404, f"job {name!r} has no waiting trigger {id[:40]!r}")

@@ -5,9 +5,9 @@ from __future__ import annotations
 
 import os
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from dkronpy.cli.base.context import CommandContext, ExitCode
 from dkronpy.cli.base.output import Column, Listing, format_pairs
@@ -19,6 +19,8 @@ from dkronpy.client import Unavailable, Unreachable
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
+
+_T = TypeVar("_T")
 
 # ---- `--follow` of `dkron job run` and `dkron job trigger`: print a new run's output, and say how it ended.
 
@@ -116,6 +118,11 @@ def _add_run_arguments(command: ArgumentParser) -> None:
     command.add_argument("name", metavar="JOB")
     add_pairs(command, "--env", "an environment variable for this run")
     add_pairs(command, "--param", "a parameter of the job", "NAME=VALUE")
+    add_start_options(command)
+
+
+def add_start_options(command: ArgumentParser) -> None:
+    """Add the options that `request_once` and `await_run` read."""
     command.add_argument(
         "--idempotency-key",
         type=_parse_idempotency_key,
@@ -146,22 +153,36 @@ def add_commands(commands: CommandParser) -> None:
 
 def run_job(context: CommandContext, arguments: Namespace) -> int:
     trigger_fields = {name: getattr(arguments, name, None) for name in ("at", "type", "description")}
+
+    def send(key: str) -> int:
+        return context.client.run_job(
+            arguments.name, dict(arguments.env), parameters=dict(arguments.param), idempotency_key=key, **trigger_fields
+        )
+
+    group = request_once(arguments, send)
+    if arguments.follow or arguments.wait:
+        return await_run(context, arguments, group)
+    then = f" at {format_time(trigger_fields['at'])}" if trigger_fields["at"] else " now"
+    triggered = {"job_name": arguments.name, "group": group, "run_id": str(group)}
+    context.output.print_result(triggered, f"Job {arguments.name} will run{then} as group {group}.")
+    return ExitCode.OK
+
+
+def request_once(arguments: Namespace, send: Callable[[str], _T]) -> _T:
+    """Request a run by calling `send` with an idempotency key."""
     # The key is chosen here, not by the client, so that an error can tell the user how to retry safely.
     key = arguments.idempotency_key or os.urandom(16).hex()
     try:
-        group = context.client.run_job(
-            arguments.name, dict(arguments.env), parameters=dict(arguments.param), idempotency_key=key, **trigger_fields
-        )
+        return send(key)
     except (Unreachable, Unavailable) as error:
         error.add_note(f"To try again without the risk of a second run, add --idempotency-key {key}")
         raise
+
+
+def await_run(context: CommandContext, arguments: Namespace, group: int) -> int:
+    """Carry out `--follow` or `--wait`, and return the exit code."""
     if arguments.follow:
         return follow_to_end(context, arguments.name, group)
-    if not arguments.wait:
-        then = f" at {format_time(trigger_fields['at'])}" if trigger_fields["at"] else " now"
-        triggered = {"job_name": arguments.name, "group": group, "run_id": str(group)}
-        context.output.print_result(triggered, f"Job {arguments.name} will run{then} as group {group}.")
-        return ExitCode.OK
     run = context.client.wait(arguments.name, group)
     context.output.print_rows(run["executions"], build_execution_listing(datetime.now(UTC)), "")
     return ExitCode.OK if run["success"] else ExitCode.RUN_FAILED
