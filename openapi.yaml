@@ -2740,6 +2740,29 @@ paths:
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/runs/{run}/chain:
+    get:
+      operationId: getChain
+      x-needs: view
+      tags: [executions]
+      summary: 'The chain to which a run belongs: the runs that led to it, and all steps that follow from those.'
+      description: Steps that the caller may not see are left out, and don't count for the chain's state.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Run'}
+      - {$ref: '#/components/parameters/LastLine'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Chain'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
   /v1/jobs/{job}/switch:
     delete:
       operationId: cancelSwitch
@@ -7202,6 +7225,72 @@ components:
         expires_at: {type: string, format: date-time, nullable: true, description: When their token or session ends.}
         version: {type: string}
         timezone: {type: string, description: 'The cluster''s zone, in which jobs without a `timezone` run.'}
+    Chain:
+      type: object
+      description: One run of a chain.
+      required: [state, ended, steps, truncated]
+      properties:
+        state:
+          type: string
+          enum: [running, waiting, success, failed, incomplete]
+          description: '`waiting`: a step needs a run of a job outside this chain. `incomplete`: no step failed, but one is skipped, blocked
+            or unknown.'
+        ended: {type: boolean, description: 'Whether nothing more will run, unless somebody runs a step again.'}
+        steps:
+          type: array
+          items: {$ref: '#/components/schemas/ChainStep'}
+          description: Each step comes after its parents.
+        truncated: {type: boolean, description: 'Whether steps or reruns may be missing, because there are too many steps or newer runs
+            to search.'}
+    ChainRun:
+      type: object
+      description: A run of a step.
+      required: [run_id, state, started_at, finished_at, executions]
+      properties:
+        run_id: {$ref: '#/components/schemas/RunId'}
+        state:
+          type: string
+          enum: [running, waiting, waiting_for_parent, failed, blocked, skipped, unknown, success, not_needed, added_later]
+        started_at: {type: string, format: date-time, nullable: true}
+        finished_at: {type: string, format: date-time, nullable: true}
+        executions:
+          type: array
+          items: {$ref: '#/components/schemas/Execution'}
+          description: Sorted by attempt and node. Their `output` is empty.
+    ChainStep:
+      type: object
+      description: A job's part in one run of a chain.
+      required: [job_name, parents, state, detail, blocked_by, waiting_for, runs, earlier_runs]
+      properties:
+        job_name: {type: string}
+        parents:
+          type: object
+          additionalProperties:
+            type: string
+            enum: [success, failure, completion]
+          description: The steps that it runs after, and how each must end.
+        state:
+          type: string
+          enum: [running, waiting, waiting_for_parent, failed, blocked, skipped, unknown, success, not_needed, added_later]
+          description: '`blocked`: an earlier step failed or was skipped. `not_needed`: its condition was not met, although nothing went
+            wrong. `waiting_for_parent`: it needs a run of a job outside this chain. `unknown`: the history lacks its run.'
+        detail: {type: string, description: 'Why it has no run, in words; else empty.'}
+        blocked_by:
+          type: array
+          items: {type: string}
+          description: The failed or skipped steps that keep it from running.
+        waiting_for:
+          type: array
+          items: {type: string}
+          description: The parents whose runs it lacks.
+        runs:
+          type: array
+          items: {$ref: '#/components/schemas/ChainRun'}
+          description: 'The runs that count, the newest first. A job with `require: any` can have several.'
+        earlier_runs:
+          type: array
+          items: {$ref: '#/components/schemas/ChainRun'}
+          description: The runs that don't count, because this step or one before it ran again, and reruns that were skipped.
     Change:
       type: object
       description: One change of a job's definition.

@@ -39,6 +39,7 @@ from dkronpy.api.jobs.schedules import HeatmapRoutes, ScheduleRoutes
 from dkronpy.api.jobs.secrets import SecretRoutes
 from dkronpy.api.openapi import OpenApiRoutes
 from dkronpy.api.runs.backfills import BackfillRoutes
+from dkronpy.api.runs.chains import ChainRoutes
 from dkronpy.api.runs.executions import ExecutionRoutes
 from dkronpy.api.runs.explain import ExplainRoutes
 from dkronpy.api.runs.external_runs import ExternalRunRoutes, PingRoutes
@@ -71,6 +72,7 @@ def create_application(
         JobSearchRoutes(context),
         ExecutionRoutes(context),
         RunRoutes(context),
+        ChainRoutes(context),
         TriggerRoutes(context),
         LinkRoutes(context, owners),
         ImportRoutes(context),

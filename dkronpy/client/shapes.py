@@ -143,6 +143,56 @@ class Caller(TypedDict):
     """The cluster's zone, in which jobs without a `timezone` run."""
 
 
+class Chain(TypedDict):
+    """One run of a chain."""
+
+    state: str
+    """`waiting`: a step needs a run of a job outside this chain. `incomplete`: no step failed, but one is skipped,
+    blocked or unknown. Values: `running`, `waiting`, `success`, `failed`, `incomplete`."""
+    ended: bool
+    """Whether nothing more will run, unless somebody runs a step again."""
+    steps: list[ChainStep]
+    """Each step comes after its parents."""
+    truncated: bool
+    """Whether steps or reruns may be missing, because there are too many steps or newer runs to search."""
+
+
+class ChainRun(TypedDict):
+    """A run of a step."""
+
+    run_id: str
+    state: str
+    """Values: `running`, `waiting`, `waiting_for_parent`, `failed`, `blocked`, `skipped`, `unknown`, `success`,
+    `not_needed`, `added_later`."""
+    started_at: str | None
+    finished_at: str | None
+    executions: list[Execution]
+    """Sorted by attempt and node. Their `output` is empty."""
+
+
+class ChainStep(TypedDict):
+    """A job's part in one run of a chain."""
+
+    job_name: str
+    parents: dict[str, str]
+    """The steps that it runs after, and how each must end."""
+    state: str
+    """`blocked`: an earlier step failed or was skipped. `not_needed`: its condition was not met, although nothing went
+    wrong. `waiting_for_parent`: it needs a run of a job outside this chain. `unknown`: the history lacks its run.
+    Values: `running`, `waiting`, `waiting_for_parent`, `failed`, `blocked`, `skipped`, `unknown`, `success`,
+    `not_needed`, `added_later`."""
+    detail: str
+    """Why it has no run, in words; else empty."""
+    blocked_by: list[str]
+    """The failed or skipped steps that keep it from running."""
+    waiting_for: list[str]
+    """The parents whose runs it lacks."""
+    runs: list[ChainRun]
+    """The runs that count, the newest first. A job with `require: any` can have several."""
+    earlier_runs: list[ChainRun]
+    """The runs that don't count, because this step or one before it ran again, and reruns that were skipped."""
+
+
 class ChangedChannel(TypedDict):
     """A channel after a write."""
 

@@ -73,8 +73,9 @@ class LeaderRequestWriter(Writer):
         return self._audit(record.by, AuditAction.RAN, ObjectKind.RUN, name, run=str(group), detail=detail)
 
     async def wait_for_run(self, name: str, group: int) -> None:
-        """Return once the mirror shows this run, if the store has it: as a trigger or in flight."""
-        for key in (self._keys.trigger(name, group), self._keys.run(name, group)):
+        """Return once the mirror shows this run as a trigger or in flight. If the store has neither, return once it
+        shows the leader's newest commit, and with it whatever the run has triggered."""
+        for key in (self._keys.trigger(name, group), self._keys.run(name, group), self._keys.cursor()):
             if (entry := await self._store.get(key)) is not None:
                 return await self._mirror.wait_for_revision(entry.revision)
 

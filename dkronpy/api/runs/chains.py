@@ -1,0 +1,134 @@
+"""GET /v1/jobs/{job}/runs/{run}/chain: one run of a chain, from any of its steps."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+from aiohttp.web import Request
+
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.parameters import JobName
+from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.schemas import ExecutionSchema, RunId, Timestamp, time_or_null
+from dkronpy.api.runs.chain_reader import ChainReader
+from dkronpy.api.runs.executions import LastLineFlag, describe_with_output
+from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
+from dkronpy.core.chain_progress import ChainState, ChainStep, StepRun, StepState, chain_state
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.dependency import ParentOutcome
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.util.plain_text import join_names
+
+
+class ChainRunSchema(msgspec.Struct, frozen=True):
+    """A run of a step."""
+
+    run_id: RunId
+    state: StepState
+    started_at: Timestamp | None
+    finished_at: Timestamp | None
+    executions: list[ExecutionSchema]
+    """Sorted by attempt and node. Their `output` is empty."""
+
+
+class ChainStepSchema(msgspec.Struct, frozen=True):
+    """A job's part in one run of a chain."""
+
+    job_name: str
+    parents: dict[str, ParentOutcome]
+    """The steps that it runs after, and how each must end."""
+    state: StepState
+    """`blocked`: an earlier step failed or was skipped. `not_needed`: its condition was not met, although nothing went
+    wrong. `waiting_for_parent`: it needs a run of a job outside this chain. `unknown`: the history lacks its run."""
+    detail: str
+    """Why it has no run, in words; else empty."""
+    blocked_by: list[str]
+    """The failed or skipped steps that keep it from running."""
+    waiting_for: list[str]
+    """The parents whose runs it lacks."""
+    runs: list[ChainRunSchema]
+    """The runs that count, the newest first. A job with `require: any` can have several."""
+    earlier_runs: list[ChainRunSchema]
+    """The runs that don't count, because this step or one before it ran again, and reruns that were skipped."""
+
+
+class ChainSchema(msgspec.Struct, frozen=True):
+    """One run of a chain."""
+
+    state: ChainState
+    """`waiting`: a step needs a run of a job outside this chain. `incomplete`: no step failed, but one is skipped,
+    blocked or unknown."""
+    ended: bool
+    """Whether nothing more will run, unless somebody runs a step again."""
+    steps: list[ChainStepSchema]
+    """Each step comes after its parents."""
+    truncated: bool
+    """Whether steps or reruns may be missing, because there are too many steps or newer runs to search."""
+
+
+class ChainRoutes(ContextResource, tag="executions"):
+    @route("GET /v1/jobs/{job}/runs/{run}/chain", Permission.VIEW, errors=[503])
+    async def get_chain(self, request: Request, name: JobName, id: RunInPath, last_line: LastLineFlag) -> ChainSchema:
+        """The chain to which a run belongs: the runs that led to it, and all steps that follow from those.
+
+        Steps that the caller may not see are left out, and don't count for the chain's state."""
+        chain = await ChainReader(self._context).read(name, parse_run_id(id))
+        if chain is None:
+            raise no_run(name, id)
+        visibility = self._visibility_of(request)
+        steps = [step for step in chain.steps.values() if visibility.sees(step.job)]
+        executions = [each for step in steps for run in (*step.runs, *step.earlier_runs) for each in run.executions]
+        described = await describe_with_output(self._context, request, executions, 0, last_line)
+        by_key = {execution.key: item for execution, item in zip(executions, described, strict=True)}
+        state = chain_state(steps)
+        ended = state not in (ChainState.RUNNING, ChainState.WAITING)
+        return ChainSchema(state, ended, [_describe(step, visibility, by_key) for step in steps], chain.is_truncated)
+
+
+def _describe(
+    step: ChainStep, visibility: Visibility, executions: Mapping[ExecutionKey, ExecutionSchema]
+) -> ChainStepSchema:
+    causes = [name for name in step.causes if visibility.sees_parent(step.job, name)]
+    is_blocked = step.state is StepState.BLOCKED
+    return ChainStepSchema(
+        job_name=step.job,
+        parents={parent.job: parent.on for parent in step.parents if visibility.sees(parent.job)},
+        state=step.state,
+        detail=_explain(step, join_names(causes) if causes else "a job that your roles don't show"),
+        blocked_by=causes if is_blocked else [],
+        waiting_for=[] if is_blocked else causes,
+        runs=[_describe_run(run, executions) for run in step.runs],
+        earlier_runs=[_describe_run(run, executions) for run in step.earlier_runs],
+    )
+
+
+def _explain(step: ChainStep, causes: str) -> str:
+    match step.state:
+        case StepState.BLOCKED:
+            return f"{causes} did not succeed"
+        case StepState.WAITING if step.causes:
+            return f"it runs after {causes}"
+        case StepState.WAITING_FOR_PARENT:
+            return f"it also needs a run of {causes}"
+        case StepState.SKIPPED if step.causes:
+            return f"it also needed a run of {causes}, and none came in time"
+        case StepState.NOT_NEEDED:
+            return "its condition was not met"
+        case StepState.ADDED_LATER:
+            return "it was added after this run"
+        case StepState.UNKNOWN:
+            return "it did not run for this chain, or its run is no longer kept"
+        case _:
+            return ""
+
+
+def _describe_run(run: StepRun, executions: Mapping[ExecutionKey, ExecutionSchema]) -> ChainRunSchema:
+    has_ended = run.executions and all(execution.state.is_final for execution in run.executions)
+    return ChainRunSchema(
+        run_id=str(run.group),
+        state=run.state,
+        started_at=time_or_null(min((each.started for each in run.executions if each.started), default=None)),
+        finished_at=time_or_null(run.ended_at if has_ended else None),
+        executions=[executions[key] for key in sorted(execution.key for execution in run.executions)],
+    )

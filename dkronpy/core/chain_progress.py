@@ -1,0 +1,216 @@
+"""Works out how far one run of a chain has come. A chain is a job and the jobs that run after it, which are its steps.
+
+Nothing is stored about a chain as a whole. Each run names the parents' runs that started it, and the state of a step
+without a run follows from those of its parents."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import Execution, ParentRun, TriggerOrigin
+from dkronpy.core.planner.run import Run
+from dkronpy.core.values.units import SECOND, TimeNs
+
+_TRIGGER_GRACE_NS: Final = 5 * SECOND
+"""A parent may start and end while the chain is being read. For this long, its dependent's run is still expected."""
+
+
+class StepState(StrEnum):
+    """The state of a step. One that has several runs takes the state that comes first here."""
+
+    RUNNING = "running"
+    WAITING = "waiting"
+    """It waits for earlier steps, for its turn or for a node."""
+    WAITING_FOR_PARENT = "waiting_for_parent"
+    """It waits for a parent that is not a step of this chain."""
+    FAILED = "failed"
+    """Its run did not succeed on every node, or could not start."""
+    BLOCKED = "blocked"
+    """It did not run, because an earlier step failed or was skipped."""
+    SKIPPED = "skipped"
+    UNKNOWN = "unknown"
+    """The history does not have its run."""
+    SUCCESS = "success"
+    NOT_NEEDED = "not_needed"
+    """Its condition was not met, although nothing went wrong."""
+    ADDED_LATER = "added_later"
+    """Its job was created after its parents had run."""
+
+
+class ChainState(StrEnum):
+    RUNNING = "running"
+    WAITING = "waiting"
+    SUCCESS = "success"
+    FAILED = "failed"
+    INCOMPLETE = "incomplete"
+
+
+_ACTIVE: Final = (StepState.RUNNING, StepState.WAITING)
+_OPEN: Final = (*_ACTIVE, StepState.WAITING_FOR_PARENT)
+
+
+class StepRun(msgspec.Struct, frozen=True):
+    """A run of a step. It has no executions while it is a trigger, or if the history no longer has it."""
+
+    job: str
+    group: int
+    origin: TriggerOrigin = TriggerOrigin()
+    executions: tuple[Execution, ...] = ()
+    is_trigger: bool = False
+    untriggered: tuple[str, ...] = ()
+    """The dependent jobs that the leader has yet to trigger."""
+
+    @property
+    def key(self) -> tuple[str, int]:
+        return self.job, self.group
+
+    @property
+    def parent_keys(self) -> frozenset[tuple[str, int]]:
+        return frozenset((parent.job, parent.group) for parent in self.origin.parents)
+
+    @property
+    def ended_at(self) -> TimeNs:
+        return max((execution.finished or self.group for execution in self.executions), default=self.group)
+
+    @property
+    def state(self) -> StepState:
+        if not self.executions:
+            return StepState.WAITING if self.is_trigger else StepState.UNKNOWN
+        run = Run(self.executions)
+        if not run.is_complete:
+            return StepState.RUNNING if run.placeholder is None else StepState.WAITING
+        if run.succeeded:
+            return StepState.SUCCESS
+        return StepState.FAILED if run.may_have_run or run.first.counts_as_missed else StepState.SKIPPED
+
+    def meets(self, outcome: ParentOutcome) -> bool:
+        """Return whether the run has ended in the way that a dependent job requires."""
+        state = self.state
+        ran = any(execution.state.may_have_run for execution in self.executions)
+        return ran and state not in _ACTIVE and outcome.is_met(success=state is StepState.SUCCESS)
+
+
+class ChainStep(msgspec.Struct, frozen=True):
+    """A job's part in one run of a chain. Its runs are sorted, the newest first."""
+
+    job: str
+    parents: tuple[Parent, ...]
+    state: StepState
+    causes: tuple[str, ...] = ()
+    """The jobs that block it, for which it waits, or for lack of whose runs it was skipped."""
+    runs: tuple[StepRun, ...] = ()
+    earlier_runs: tuple[StepRun, ...] = ()
+    """The runs that don't count, because this step or one before it ran again."""
+    is_due: bool = False
+    """Whether the leader is about to trigger it."""
+
+
+def chain_state(steps: Collection[ChainStep]) -> ChainState:
+    states = {step.state for step in steps}
+    replaced = (run.state for step in steps for run in step.earlier_runs)
+    if StepState.RUNNING in states or any(state in _ACTIVE for state in replaced) or any(step.is_due for step in steps):
+        return ChainState.RUNNING
+    if StepState.WAITING_FOR_PARENT in states:
+        return ChainState.WAITING
+    if StepState.WAITING in states:
+        return ChainState.RUNNING
+    if StepState.FAILED in states:
+        return ChainState.FAILED
+    has_gaps = states & {StepState.BLOCKED, StepState.SKIPPED, StepState.UNKNOWN}
+    return ChainState.INCOMPLETE if has_gaps else ChainState.SUCCESS
+
+
+class ChainProgress:
+    """The steps that follow from some first runs. Add each step after its parents."""
+
+    def __init__(self, first_runs: Iterable[StepRun], now: TimeNs) -> None:
+        self._first_groups = {run.job: run.group for run in first_runs}
+        self._now = now
+        self._counts: dict[tuple[str, int], bool] = {}
+        """All runs of the chain, and whether each still counts."""
+        self.steps: dict[str, ChainStep] = {}
+        self.is_truncated = False
+        """Whether a limit kept the reader from looking at all steps and runs."""
+
+    def includes(self, run: StepRun) -> bool:
+        if self._first_groups.get(run.job) == (run.origin.rerun_of or run.group):
+            return True
+        return any(key in self._counts for key in run.parent_keys)
+
+    def add_step(self, job: Job, candidates: Iterable[StepRun], met: Sequence[ParentRun] = ()) -> None:
+        """Add a job with those of the `candidates` that belong to this chain. `met` is that of the job's state."""
+        own = sorted(filter(self.includes, candidates), key=lambda run: -run.group)
+        runs = self._pick_current(own)
+        self._counts |= {run.key: run in runs for run in own}
+        dependency = job.dependency
+        # The job may have had other parents when it ran.
+        by_name = {parent.job: Parent(parent.job) for run in own for parent in run.origin.parents}
+        by_name |= {parent.job: parent for parent in (dependency.parents if dependency else ())}
+        parents = tuple(parent for parent in by_name.values() if parent.job in self.steps)
+        is_due = any(job.name in run.untriggered for parent in parents for run in self.steps[parent.job].runs)
+        causes: Iterable[str] = ()
+        if runs:
+            state = min((run.state for run in runs), key=list(StepState).index)
+        elif dependency is None or self.steps.keys().isdisjoint(dependency.names):
+            state = StepState.NOT_NEEDED
+        else:
+            state, causes = self._check_parents(dependency)
+            if state is StepState.SUCCESS:
+                state, causes = (StepState.WAITING, ()) if is_due else self._explain_absence(job, dependency, met)
+        earlier = tuple(run for run in own if not self._counts[run.key])
+        self.steps[job.name] = ChainStep(job.name, parents, state, tuple(sorted({*causes})), runs, earlier, is_due)
+
+    def _pick_current(self, newest_first: Sequence[StepRun]) -> tuple[StepRun, ...]:
+        """Return the runs that count. A rerun has the parents of the run that it repeats, and replaces that run unless
+        it was skipped."""
+        current: dict[frozenset[tuple[str, int]], StepRun] = {}
+        for run in sorted(newest_first, key=lambda run: run.state is StepState.SKIPPED):
+            if all(self._counts.get(key, True) for key in run.parent_keys):
+                current.setdefault(run.parent_keys, run)
+        return tuple(run for run in newest_first if current.get(run.parent_keys) is run)
+
+    def _check_parents(self, dependency: Dependency) -> tuple[StepState, Iterable[str]]:
+        """Return the state that a step has because of the steps before it, and its causes. SUCCESS lets it run."""
+        verdicts = [self._check_parent(parent) for parent in dependency.parents if parent.job in self.steps]
+        obstacles = [StepState.NOT_NEEDED, StepState.BLOCKED, StepState.ADDED_LATER, StepState.UNKNOWN]
+        if dependency.needs_only_one_parent:
+            order = [StepState.WAITING, StepState.SUCCESS, *reversed(obstacles)]
+        else:
+            order = [*obstacles, StepState.WAITING, StepState.SUCCESS]
+        state = min((verdict for verdict, _ in verdicts), key=order.index)
+        return state, [cause for verdict, causes in verdicts if verdict is state for cause in causes]
+
+    def _check_parent(self, parent: Parent) -> tuple[StepState, Iterable[str]]:
+        step = self.steps[parent.job]
+        if step.state in _OPEN:
+            return StepState.WAITING, [step.job]
+        if any(run.meets(parent.on) for run in step.runs):
+            return StepState.SUCCESS, ()
+        if step.state in (StepState.UNKNOWN, StepState.ADDED_LATER, StepState.NOT_NEEDED):
+            return step.state, ()
+        if parent.on is ParentOutcome.FAILURE and step.state is not StepState.FAILED:
+            return StepState.NOT_NEEDED, ()
+        return StepState.BLOCKED, step.causes if step.state is StepState.BLOCKED else [step.job]
+
+    def _explain_absence(
+        self, job: Job, dependency: Dependency, met: Sequence[ParentRun]
+    ) -> tuple[StepState, Iterable[str]]:
+        """Return the state of a step that has no run, although the steps before it let it run."""
+        ends = [run.ended_at for name in dependency.names if name in self.steps for run in self.steps[name].runs]
+        if job.created > (max(ends) if dependency.needs_only_one_parent else min(ends)):
+            return StepState.ADDED_LATER, ()
+        outside = () if dependency.needs_only_one_parent else {*dependency.names} - self.steps.keys()
+        unpaired = [run.at for run in met if self._counts.get((run.job, run.group))]
+        if unpaired and outside:
+            is_too_late = self._now > min(unpaired) + dependency.window
+            missing = outside - {run.job for run in met} or outside
+            return StepState.SKIPPED if is_too_late else StepState.WAITING_FOR_PARENT, missing
+        if abs(self._now - max(ends)) < _TRIGGER_GRACE_NS:
+            return StepState.WAITING, ()
+        return StepState.UNKNOWN, ()
