@@ -4029,6 +4029,32 @@ paths:
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
         '507': {$ref: '#/components/responses/Full'}
+  /v1/schedule/descriptions:
+    get:
+      operationId: describeSchedules
+      x-needs: view
+      tags: [schedules]
+      summary: The schedules of several jobs in plain English.
+      parameters:
+      - name: job
+        in: query
+        schema:
+          type: array
+          items: {type: string}
+          maxItems: 200
+      responses:
+        '200':
+          description: By job. The text is empty if this server can't read the schedule. Unknown jobs are left out.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: {type: string}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
   /v1/schedule/heatmap:
     get:
       operationId: heatmap

@@ -17,7 +17,7 @@ from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject
 from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.parameters import ExistingJob, InBody, validate_count
-from dkronpy.api.base.query import FalseByDefault, QueryTime, integer, with_default
+from dkronpy.api.base.query import FalseByDefault, JobNames, QueryTime, integer, with_default
 from dkronpy.api.base.responses import FieldErrorSchema, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
@@ -27,7 +27,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import TIMING_FIELDS, Job
 from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.planner.timing.exclusions import Exclusions, early_fires
-from dkronpy.core.planner.timing.fires import compile_schedule
+from dkronpy.core.planner.timing.fires import compile_schedule, readable_schedule
 from dkronpy.core.planner.timing.minutes import count_fires_by_interval
 from dkronpy.core.schedule import Schedule, describe_fire
 from dkronpy.core.schedule.description import describe_schedule as describe
@@ -38,7 +38,7 @@ from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import SpecError, Text, parse_document
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs, format_duration
-from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.job_names import find_job, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
 # ---- The next fires: GET /v1/jobs/{job}/next for a job, and POST /v1/schedule/preview for any schedule.
@@ -98,6 +98,21 @@ class ScheduleRoutes(ContextResource, tag="schedules"):
         if job.dependency is not None:
             return FiresSchema(describe_schedule(job), UNSET, [])
         return self._fires(job, count, early_fires(state_of(self._mirror, job.name)))
+
+    @route("GET /v1/schedule/descriptions", Permission.VIEW)
+    async def describe_schedules(self, request: Request, names: JobNames) -> dict[str, str]:
+        """The schedules of several jobs in plain English.
+
+        200: By job. The text is empty if this server can't read the schedule. Unknown jobs are left out."""
+        sees = self._visibility_of(request).sees
+        descriptions: dict[str, str] = {}
+        for name in names:
+            stored = find_job(self._mirror, name)
+            if stored is not None and sees(stored.value.name):
+                job = stored.value
+                is_readable = job.dependency is not None or readable_schedule(job) is not None
+                descriptions[name] = describe_schedule(job) if is_readable else ""
+        return descriptions
 
     @route("POST /v1/schedule/preview", Permission.SIGN_IN)
     async def preview_schedule(self, request: Request, body: _PreviewBody) -> FiresSchema:

@@ -53,10 +53,10 @@ def _parse(data: dict[str, Any], now: TimeNs) -> tuple[BackfillRequest, TimeNs, 
     reject_synonyms(data, ("from", "to"))
     spec = parse_document(BackfillRequest, add_time_offsets(data))
     if spec.start is None:
-        raise SpecError([("from", "is missing: write the time of the first fire, such as 2026-11-01T00:00:00Z")])
+        raise SpecError([("from", "is missing: write the time of the first run, such as 2026-11-01T00:00:00Z")])
     end = now if spec.end is None else spec.end
     if end > now:
-        raise SpecError([("to", "is in the future: a backfill runs fires of the past")])
+        raise SpecError([("to", "is in the future: a backfill is for times in the past")])
     if spec.start > end:
         raise SpecError([("from", "is later than to")])
     return spec, spec.start - 1, end
@@ -68,7 +68,7 @@ def _select_fires(
     try:
         return planner.select_fires(job, start, end, policy, past)
     except planner.TooManyFiresError:
-        message = f"there are more than {MAX_BACKFILL_FIRES} fires in this range: choose a shorter one"
+        message = f"there are more than {MAX_BACKFILL_FIRES} runs in this range: choose a shorter one"
         raise invalid("from", message) from None
     except ScheduleError as error:
         raise invalid(error.field, str(error)) from None
@@ -162,7 +162,7 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         spec, start, end = _parse({**data, "timezone": job.value.timezone}, now)
         check_startable(job.value)
         if job.value.dependency is not None:
-            detail = f"job {name!r} runs after other jobs and has no fires of its own: backfill its parents"
+            detail = f"job {name!r} runs after other jobs and has no schedule of its own: backfill its parents"
             raise HttpError(409, detail)
         before: _TimeRanges = ()
         if old is not None:

@@ -13,6 +13,7 @@ from dkronpy.api.jobs.graph import describe_dependency
 from dkronpy.api.jobs.schedules import describe_schedule
 from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.nodes.member import has_zero_count, strip_tag_count
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason, Trigger
 from dkronpy.core.model.runs.explanation import FAILURE_VERBS, advice_for_reason, explain_failure, explain_reason
@@ -99,7 +100,7 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
             because = explain_pause(pause)
             more = advice_for_reason(first.reason if pause.is_active else "")
         if first.count > 1:
-            more = f"The same is true of all {first.count} fires until {show(first.last)}. {more}"
+            more = f"The same is true of all {first.count} scheduled runs until {show(first.last)}. {more}"
         return VerdictText(verdict, f"it did not run, because {because}", more)
     last = Run(run).last_attempts()
     verdict = FireVerdict.RAN if any(execution.state.is_final for execution in run) else FireVerdict.IN_FLIGHT
@@ -180,7 +181,8 @@ def _explain_delay(first: Execution) -> str:
 
 
 def format_tags(job: Job) -> str:
-    return ", ".join(f"{name}={value}" for name, value in job.tags.items())
+    """Return the tags that a node needs. A count is left out, unless it is 0 and so the reason that no node fits."""
+    return ", ".join(f"{name}={tag if has_zero_count(tag) else strip_tag_count(tag)}" for name, tag in job.tags.items())
 
 
 # ---- times without a fire
@@ -207,7 +209,7 @@ def explain_no_fire(
         return f"the job {was} disabled{_describe_disabling(edits, show)}"
     if job.awaits_cutover:
         verb = "waited" if end <= now else "wait"
-        return f"the job {was} being switched between two schedulers, and its fires {verb} for that"
+        return f"the job {was} being switched between two schedulers, and its runs {verb} for that"
     timing = _describe_timing(job, start, end, show)
     return f"no run {was} due. {timing}{_describe_removed_fire(edits, start, end, show)}"
 

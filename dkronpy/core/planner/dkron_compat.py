@@ -96,7 +96,7 @@ def _amend_tag(value: str, *, stored: bool) -> Amendment | None:
 
 # ---- Schedules and times.
 
-_NEVER_FIRES: Final = Amendment("@manually", "never fires, so it becomes @manually")
+_NEVER_FIRES: Final = Amendment("@manually", "never runs, so it becomes @manually")
 _NO_INTERVAL_PATTERN: Final = re.compile(r"@every (?:0|0+(?:[nuµm]?s|[mh])|-(?:[0-9.]+(?:[nuµm]?s|[mh]))+)")
 _CRON_ITEM_PATTERN: Final = re.compile(
     r"(?:(?P<star>[*?])(?:-\w+)?|\+?(?P<first>\w+)(?:-\w+)?)(?:/(?P<step>[0-9]{1,9}))?", re.ASCII
@@ -117,8 +117,8 @@ def amend_schedule(text: str, job: str) -> Amendment | None:
         return None
     plain = " ".join([*zone, *map(_normalize_cron_field, words[len(zone) :], CRON_FIELDS)])
     if error := _schedule_error(plain, job):
-        return _NEVER_FIRES if error.startswith("the schedule never fires") else None
-    return Amendment(plain, f"becomes {plain!r}, which fires when Dkron would")
+        return _NEVER_FIRES if error.startswith("the schedule never runs") else None
+    return Amendment(plain, f"becomes {plain!r}, which runs when Dkron would")
 
 
 def _schedule_error(text: str, job: str) -> str:

@@ -60,8 +60,19 @@ def _describe_cron(fields: tuple[str, ...]) -> str:
     # cron-descriptor misreads lists with these items.
     if not any("," in field and re.search(r"L|#", field) for field in (day, weekday)):
         with suppress(FormatError, MissingFieldError):
-            return ExpressionDescriptor(expression, _descriptor_options()).get_description()
+            return _join_days(ExpressionDescriptor(expression, _descriptor_options()), day, weekday)
     return f"When second, minute, hour, day of month, month and day of week are {expression}"
+
+
+def _join_days(descriptor: ExpressionDescriptor, day: str, weekday: str) -> str:
+    """Return the description with cron's rule for the two day fields, which cron-descriptor doesn't know: one of them
+    has to match, or both if one begins with a star."""
+    description = descriptor.get_description()
+    if {day, weekday} & {"*", "?", "*/1"}:
+        return description
+    weekdays = descriptor.get_day_of_week_description()
+    link = "but only" if day.startswith("*") or weekday.startswith("*") else "or"
+    return description.replace(weekdays, re.sub(r"^, (or |only )?", f", {link} ", weekdays))
 
 
 @functools.cache

@@ -99,7 +99,7 @@ def parse_icalendar(text: str, timezone: Zone, job: str, hash: HashMethod) -> Ic
     rule = with_dates(combine_rules(rules, start, timezone, has_dtstart=bool(starts)), added, removed)
     if rule.next_local(0) >= LAST_SECOND:
         problem = f"nothing matches within {MAX_SEARCH_STEPS:,} steps of {text[:80]!r}"
-        raise ScheduleError(f"the schedule never fires: {problem}")
+        raise ScheduleError(f"the schedule never runs: {problem}")
     return rule
 
 
@@ -186,7 +186,7 @@ def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) ->
     positions = _parse_numbers(parts, "BYSETPOS")
     days = None if day_parts is None else matching_year_days(day_parts)
     if day_parts is not None and days is None:
-        raise ScheduleError(f"the schedule never fires: no day matches RRULE:{text[:80]}")
+        raise ScheduleError(f"the schedule never runs: no day matches RRULE:{text[:80]}")
     rule = Recurrence(frequency, interval, start, until, week_start, days, times, positions)
     return rule if count is None else replace(rule, until=_nth_match(rule, count))
 

@@ -63,7 +63,7 @@ def _find_cron_mistakes(words: list[str]) -> Iterator[tuple[str, str]]:
     elif day in _WEEK_BY_DAY_RANGE and re.fullmatch(r"\d|[A-Z]{3}", weekday):
         once = " ".join([*times, "*", month, f"{weekday}#{_WEEK_BY_DAY_RANGE[day]}"])
         name = _name_weekdays(weekday, 0)
-        yield f"it fires on the days {day} and also on every {name}. For the days that are both", once
+        yield f"it runs on the days {day} and also on every {name}. For the days that are both", once
     # A star before a fixed field, as in `* 2 * * *`, usually should have been 0.
     corrected = [*times]
     for index in reversed(range(len(times) - 1)):
@@ -71,11 +71,11 @@ def _find_cron_mistakes(words: list[str]) -> Iterator[tuple[str, str]]:
             corrected[index] = "0"
     if corrected != times:
         count = 60 ** sum(old != new for old, new in zip(times, corrected, strict=True))
-        yield f"it fires {count:,} times in a row. To fire once", " ".join([*corrected, day, month, weekday])
+        yield f"it runs {count:,} times in a row. To run once", " ".join([*corrected, day, month, weekday])
     if step := re.fullmatch(r"(?:0 )*\*/(\d+)((?: \*){3,})", " ".join(words)):
         unit, size = _FIELD_UNITS[len(step[2]) // 2]
         if size < 2 * int(step[1]) < 2 * size:
-            yield f"it fires at 0 and {step[1]}, then at 0 again. For an even interval", f"@every {step[1]}{unit}"
+            yield f"it runs at 0 and {step[1]}, then at 0 again. For an even interval", f"@every {step[1]}{unit}"
 
 
 def _name_weekdays(weekdays: str, sunday: int) -> str:

@@ -211,7 +211,7 @@ def _build_cron(texts: tuple[str, ...], timezone: Zone) -> CronSchedule:
     days = matching_days(day, month, weekday)
     if days is None:
         shown = ", ".join(f"{field.name} {text!r}" for field, text in zip(CRON_FIELDS[3:], texts[3:], strict=True))
-        raise ScheduleError(f"the schedule never fires: no day matches {shown}")
+        raise ScheduleError(f"the schedule never runs: no day matches {shown}")
     follows_elapsed_time = minute.starts_with_star or hour.starts_with_star
     return CronSchedule(follows_elapsed_time, timezone, days, TimesOfDay(hour.mask, minute.mask, second.mask))
 

@@ -49,7 +49,7 @@ def move_schedule(
     new = text.strip().removesuffix(rest) + new
     first = parse(new, timezone, job=job, hash=hash).next(second * SECOND - 1)
     if first is None or first // SECOND != second:
-        raise _move_error("it would not fire at that time")
+        raise _move_error("it would not run at that time")
     return new
 
 

@@ -52,7 +52,7 @@ def find_cutover_faults(migrations: Iterable[tuple[Job, Migration]]) -> dict[str
     ]
     if not stuck:
         return {}
-    advice = "Their fires wait. If that can't be repaired, end the switch with --by-hand and --done."
+    advice = "Their runs wait. If that can't be repaired, end the switch with --by-hand and --done."
     details = f"{join_sentences(stuck[:MAX_LISTED_NAMES])} {advice}"
     title = "Jobs are stuck between two schedulers."
     return {"switch": Fault(title, details, CUTOVER_ALARM_DELAY_SECONDS, updates_alarm=True)}
@@ -67,6 +67,6 @@ def _find_double_run_faults(host: FeatureHost, store: ComparisonStore) -> dict[s
     details = (
         f"It runs these again, although they were taken from it: {join_names(names, MAX_LISTED_DUPLICATE_JOBS)}. "
         "Stop them there, and in any tool that writes its configuration. "
-        f"This ends when a later fire has run only here. To see where and when: dkron compare {names[0]}"
+        f"This ends when a later run has started only here. To see where and when: dkron compare {names[0]}"
     )
     return {"twice": Fault(title, details, DOUBLE_RUN_ALARM_DELAY_SECONDS, updates_alarm=True)}

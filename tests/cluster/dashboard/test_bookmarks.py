@@ -19,7 +19,7 @@ def test_views_and_tabs(dashboard: Dashboard) -> None:
         ("/ui/#/busy?filter=%7B%7D&order=ASC&page=1&perPage=10&sort=id", "#/runs?status=running"),
         ("/ui/#/jobs/marked/show", "#/jobs/marked"),
         ("/ui/#/jobs/marked/show/executions", "#/jobs/marked?tab=runs"),
-        ("/ui/#/settings", "#/"),
+        ("/ui/#/settings", "#/groups"),
         ("/ui/#/jobs?filter={&page=7&perPage=10&sort=id&order=ASC", "#/jobs?page=2"),
         ("/dashboard/jobs/marked/executions", "#/jobs/marked?tab=runs"),
         ("/ui/index.html#/members", "#/nodes"),

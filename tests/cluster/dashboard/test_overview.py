@@ -160,10 +160,10 @@ def test_fires_are_not_counted_down_while_scheduling_is_paused(dashboard: Dashbo
     browser, (agent, page) = dashboard.browser, server
     agent.job("hourly", "true", schedule="@every 1h")
     browser.open(f"{page}/")
-    browser.shows("Next fires", "hourly in ")
+    browser.shows("Next runs", "hourly in ")
     browser.click("button", "Pause scheduling")
     browser.click("dialog button", "Pause")
-    browser.shows("Scheduling is paused: nothing fires until you resume it.", "Scheduling has been paused")
+    browser.shows("Scheduling is paused: no scheduled run starts until you resume it.", "Scheduling has been paused")
     assert "hourly in " not in browser.text()
     agent.job("often", "true", schedule="@every 1s", notify={"level": "urgent"})
     until(lambda: agent.get("/v1/jobs/often/executions?status=skipped"), 60, "a fire is skipped")
@@ -198,7 +198,7 @@ def test_the_first_job_with_a_button_or_with_curl(dashboard: Dashboard, server: 
     command = browser.text_of("pre").replace("\\\n", " ")
     subprocess.run(shlex.split(command), check=True, capture_output=True)
     assert agent.get("/v1/jobs/hello")["schedule"] == "@every 1m"
-    browser.shows("1 job", "Next fires")
+    browser.shows("1 job", "Next runs")
     agent.call("DELETE", "/v1/jobs/hello")
     browser.click("button", "Create your first job")
     browser.until("location.hash === '#/jobs/hello'")

@@ -71,7 +71,7 @@ def test_take_pictures(shop: Dashboard, tmp_path: Path) -> None:
     browser.click("a", "Compare with last good run")
     take("two-runs-light", 800, "wrote 41 GB", "lines differ")
     shop.open("/timeline")
-    take("timeline-light", 800, "clean-baskets", "overfill the group database")
+    take("timeline-light", 800, "clean-baskets", "the group database allows only")
     shop.open("/edit/vacuum-db")
     take("editor-light", 800, "At 02:30")
     assert browser.complaints() == []

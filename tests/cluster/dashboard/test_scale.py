@@ -147,7 +147,7 @@ def test_an_overview_that_is_left_open_needs_no_more_memory(
     script = browser.command("Page.addScriptToEvaluateOnNewDocument", {"source": TAKING_TURNS})
     browser.open(f"{large}/ui/#/")
     browser.command("Page.removeScriptToEvaluateOnNewDocument", script)
-    browser.shows("Running now", "Next fires", "succeeded")
+    browser.shows("Running now", "Next runs", "succeeded")
     browser.driver.execute_async_script(PASS_SECONDS, 100)  # the browser compiles the code that it runs often
     before, nodes_before = memory_at_rest(browser)
     for _ in range(SECONDS_OPEN // 100):

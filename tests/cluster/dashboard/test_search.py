@@ -43,8 +43,8 @@ def test_search_everything(dashboard: Dashboard) -> None:
     dashboard.job("a-pantry", "echo quince", owner="kitchen", **once)
     execution = dashboard.run("quince-jam")
     until(lambda: dashboard.server.call("GET", "/v1/executions?output=6066"), 60, "the output is stored")
-    dashboard.open("/nodes")
-    browser.find(".nav a", "Access")
+    dashboard.open("/groups")
+    browser.find(".tabs a", "Access")
     type_keys(browser, "/quince", Keys.ENTER)  # before the search has loaded
     browser.find("h1", "quince-jam")
 
@@ -82,8 +82,8 @@ def test_search_everything(dashboard: Dashboard) -> None:
 def test_a_hasty_enter_does_no_harm(dashboard: Dashboard) -> None:
     browser = dashboard.browser
     dashboard.job("medlar", schedule="@manually", tags={"server": "true:1"})
-    dashboard.open("/nodes")
-    browser.find(".nav a", "Access")
+    dashboard.open("/groups")
+    browser.find(".tabs a", "Access")
     type_keys(browser, "/run medlar", Keys.ENTER, Keys.ENTER)
     browser.shows("Run medlar", "Choose an action with the arrow keys")
     assert browser.script(f"return {SELECTED}") is None

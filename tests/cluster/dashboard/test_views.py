@@ -135,7 +135,7 @@ def test_jobs_and_runs_update_live(dashboard: Dashboard) -> None:
     execution = dashboard.run("live")
     browser.shows("Runs")
     browser.click("td a.name", "live")
-    browser.shows("Next fires", "Last runs", "Running")
+    browser.shows("Next runs", "Last runs", "Running")
     browser.click(".list.runs .what a")
     browser.shows("Output", "seen", "Details", "manually")
     assert browser.script("return location.href").endswith(f"#/jobs/live/executions/{execution}")

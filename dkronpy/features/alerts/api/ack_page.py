@@ -21,6 +21,7 @@ from dkronpy.api.base.parameters import InBody, JobName, PathText
 from dkronpy.api.base.requests import URLENCODED, read_body
 from dkronpy.api.base.responses import PROBLEM_JSON, to_problem
 from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs, format_approximate_duration
@@ -95,26 +96,29 @@ class AcknowledgePageRoutes(ContextResource, tag="notifications"):
             audit_refusal(self._auditor, self._mirror, request, 404)
             return _render_page("This link does not work", "Check that it is complete.", status=404)
         except LinkExpiredError as error:
-            return _render_page("Nothing to take", str(error), status=410)
+            return _render_page("Nothing to acknowledge", str(error), status=410)
         except (JobError, StoreError) as error:
-            log.warning("a failure could not be taken: %s", error, extra={"job": job})
-            return _render_page(f"You have not taken {job}", "Go back and try again.", status=to_problem(error).status)
-        return _render_page(f"You have taken {job}", f"Your colleagues see that {by} works on it.", _EFFECT_TEXT)
+            log.warning("a failure could not be acknowledged: %s", error, extra={"job": job})
+            return _render_page(
+                f"You have not acknowledged {job}", "Go back and try again.", status=to_problem(error).status
+            )
+        return _render_page(f"You have acknowledged {job}", f"Your colleagues see that {by} works on it.", _EFFECT_TEXT)
 
     def _render_form(self, job: str) -> Response:
         state = state_of(self._mirror, job)
         now = self._now()
         since = failing_since(state) or now
         acknowledgement = self._active.get().acknowledgement(job)
-        status = "Nobody has taken it."
+        status = "Nobody has acknowledged it."
         if acknowledgement is not None:
-            status = f"{acknowledgement.by} took it {_format_age(acknowledgement.since, now)} ago."
+            age = _format_age(acknowledgement.since, now)
+            status = f"It was acknowledged by {user_name(acknowledgement.by)} {age} ago."
         return _render_page(
             f"{job} {'keeps failing' if state.is_flapping else 'is broken'}",
             f"It began {_format_age(since, now)} ago, at {format_rfc3339(since)[:16].replace('T', ' ')} UTC.",
             status,
-            f"If you take it, your colleagues see that you work on it. {_EFFECT_TEXT}",
-            button="Take it" if acknowledgement is None else "Take it over",
+            f"If you acknowledge it, your colleagues see that you work on it. {_EFFECT_TEXT}",
+            button="Acknowledge" if acknowledgement is None else "Take over",
         )
 
 

@@ -243,7 +243,7 @@ class NotificationExplainer:
             notes = {
                 " that the job flaps": subject.flapping is not None,
                 ", in a reminder": subject.occasion is NotificationReason.REMINDER,
-                ", because nobody had taken the failure": subject.occasion is NotificationReason.ESCALATED,
+                ", because nobody had acknowledged the failure": subject.occasion is NotificationReason.ESCALATED,
                 ", after its quiet time": notification.digest,
                 f", at attempt {notification.attempts}": notification.attempts > 1,
             }
@@ -292,7 +292,7 @@ class NotificationExplainer:
         silence = find_active_silence(self._records.silences, self._records.name, self._records.nodes, channel, time)
         if silence is None:
             return None
-        what = "The failure was taken" if silence.taken else "Messages were silenced"
+        what = "The failure was acknowledged" if silence.taken else "Messages were silenced"
         end = silent_until(silence, time)
         ends = [*([self._show(end)] if end else []), *(["the job's next success"] if silence.until_success else [])]
         words = f"{what} by {user_name(silence.by)} until {' or '.join(ends)}"
@@ -343,7 +343,7 @@ class NotificationExplainer:
                 "lacks. Ask about the job that it waits for."
             )
         elif ordinary and any(one.reason == Reason.PAUSED for one in failed):
-            words = "A fire that a pause skips is only told if the job is urgent, or if it was its last one."
+            words = "A run that a pause skips is only told if the job is urgent, or if it was its last one."
         elif ordinary and failed and all(map(_was_displaced, failed)):
             words = (
                 "A run that gives way to another one is only told from the third in a row, unless the job is urgent."

@@ -172,7 +172,7 @@ def _summarize(job: Job, channels: Mapping[str, Channel], receivers: list[Recipi
     if notified and NotifyEvent.FAILURE in job.notify.on:
         escalations = (job.notify.escalate, *(channels[name].escalate for name in notified if name != OWNER_CHANNEL))
         parts += (
-            f"{_list_receivers(others)}, if nobody takes the failure within {format_span(escalation.after)}"
+            f"{_list_receivers(others)}, if nobody acknowledges the failure within {format_span(escalation.after)}"
             for escalation in sorted(dict.fromkeys(filter(None, escalations)), key=lambda one: one.after)
             if (others := routing.resolve_channels(job, escalation.to, channels))
         )

@@ -208,7 +208,7 @@ class SilenceRoutes(ContextResource, tag="notifications"):
             if silence.taken:
                 await self._silences.delete(id, by=author_of(request))
                 return self._respond(request, id, silence)
-        raise HttpError(404, f"nobody has taken a failure of job {name!r}")
+        raise HttpError(404, f"nobody has acknowledged a failure of job {name!r}")
 
     def _scope(self, request: Request) -> AlertScope:
         return AlertScope(self._context, self._visibility_of(request))

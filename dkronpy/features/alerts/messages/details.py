@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 from urllib.parse import quote
 
+from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import DurationTrend, OutageKind
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, ExecutionState, Reason
@@ -128,7 +129,7 @@ def _execution_rows(job: SubjectFacts, execution: Execution, format_time: TimeFo
     elif len(job.run) > 1:
         nodes = [failed.node for failed in job.failed_executions]
         yield "Failed on" if execution.state.is_final else "Runs on", join_names(nodes)
-    by = f" by {execution.origin.by}" if execution.origin is not None and execution.origin.by else ""
+    by = f" by {user_name(execution.origin.by)}" if execution.origin is not None and execution.origin.by else ""
     late = execution.started - execution.fire if execution.started and execution.fire else 0
     delay = f", started {format_span(late)} late" if late >= SECOND else ""
     label = "Due" if execution.trigger in FIRE_TRIGGERS else "Triggered"
@@ -300,7 +301,7 @@ def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
     if blocker := _blocking_job(job):
         yield MessageLink(f"Open {blocker}", _dashboard_url(facts, blocker))
     if job.acknowledge_url:
-        yield MessageLink("Take it", job.acknowledge_url)
+        yield MessageLink("Acknowledge", job.acknowledge_url)
     if _can_rerun_help(job, execution):
         yield MessageLink("Run it now", f"{page}?dialog=run")
     if job.can_be_acknowledged:
@@ -309,7 +310,7 @@ def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
 
 def mute_commands(name: str) -> tuple[LabelAndValue, ...]:
     """Return the commands that acknowledge a job's failure and that silence the job."""
-    return ("To take it", f"dkron job ack {name}"), ("To silence it", f"dkron job silence {name} --for 2h")
+    return ("To acknowledge", f"dkron job ack {name}"), ("To silence", f"dkron job silence {name} --for 2h")
 
 
 def _blocking_job(job: SubjectFacts) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final, NamedTuple
 
+from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.outage import Flapping, NotificationReason, OutageKind
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.model.runs.explanation import FAILURE_VERBS, explain_failure, explain_reason
@@ -33,7 +34,7 @@ class JobCondition(Enum):
     LATE = "Late", "was late", "were late"
     UNUSUAL = "Succeeded, but unusual", "had an unusual run", "had an unusual run"
     SLOWER = "Slower each day", "takes longer each day", "take longer each day"
-    ACKNOWLEDGED = "Taken", "is taken", "are taken"
+    ACKNOWLEDGED = "Acknowledged", "is acknowledged", "are acknowledged"
     RECOVERED = "Work again", "works again", "work again"
     UNBLOCKED = "No longer blocked", "is no longer blocked", "are no longer blocked"
     STABLE = "Have stayed well", "has stayed well", "have stayed well"
@@ -188,7 +189,7 @@ def write_headline(facts: MessageFacts, job: SubjectFacts) -> Headline:
     if subject.ended:
         return _describe_recovery(facts, job, problem)
     if occasion is NotificationReason.TAKEN:
-        return Headline(JobCondition.ACKNOWLEDGED, f"is taken by {subject.by or 'somebody'}")
+        return Headline(JobCondition.ACKNOWLEDGED, f"is acknowledged by {user_name(subject.by)}")
     is_repeat = occasion in _REPEAT_OCCASIONS and job.job is not None and not job.job.disabled
     if subject.flapping is not None:
         pattern = f"{_FLAPPING_VERBS.get(subject.flapping.problem, 'fails')} {_describe_failure_rate(subject.flapping)}"
@@ -238,13 +239,13 @@ def _describe_failure_rate(flapping: Flapping) -> str:
 
 def explain_occasion(facts: MessageFacts, job: SubjectFacts) -> str:
     """Say who has acknowledged the failure, or why the receiver is notified now. Return "" for ordinary news."""
-    by = job.subject.by and f" by {job.subject.by}"
+    by = job.subject.by and f" by {user_name(job.subject.by)}"
     if job.subject.ended or facts.occasion(job) is NotificationReason.TAKEN:
         return ""
     if job.acknowledged_by is not None:
-        return f"it is taken by {job.acknowledged_by or 'somebody'}"
+        return f"it is acknowledged by {user_name(job.acknowledged_by)}"
     return {
-        NotificationReason.ESCALATED: "others were told, but nobody has taken it",
+        NotificationReason.ESCALATED: "others were told, but nobody has acknowledged it",
         NotificationReason.UNSILENCED: f"the silence{by} has ended",
-        NotificationReason.RETURNED: f"it was taken{by}, but nobody has it now",
+        NotificationReason.RETURNED: f"it was acknowledged{by}, but nobody has it now",
     }.get(facts.occasion(job), "")

@@ -183,5 +183,5 @@ def _format_job_line(facts: MessageFacts, heading: GroupHeading, job: SubjectFac
 
 def _job_link(facts: MessageFacts, job: SubjectFacts) -> MessageLink:
     if job.acknowledge_url:
-        return MessageLink(f"Take {job.subject.name}", job.acknowledge_url)
+        return MessageLink(f"Acknowledge {job.subject.name}", job.acknowledge_url)
     return MessageLink(f"Open {job.subject.name}", details.job_url(facts, job))

@@ -66,7 +66,7 @@ def _title_prefix(facts: MessageFacts) -> str:
     is_escalation = {facts.occasion(job) for job in broken} == {NotificationReason.ESCALATED}
     marks = {
         "urgent": any(job.is_urgent for job in facts.subjects),
-        "not taken": is_escalation and all(job.acknowledged_by is None for job in broken),
+        "not acknowledged": is_escalation and all(job.acknowledged_by is None for job in broken),
         "digest": facts.notification.digest,
     }
     prefix = ", ".join(mark for mark, applies in marks.items() if applies)

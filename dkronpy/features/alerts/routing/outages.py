@@ -271,8 +271,7 @@ def record_displaced_run(
         state = replace(state, outage=replace(outage, count=outage.count + result.count, noticed=alerts.scheduler.now))
         alerts.pending.add((job.name,), alerts.scheduler.now)
     elif outage is not None or keeps_happening:
-        noun = "run" if result.attempt else "fire"
-        which = f"{count} {noun}s in a row were" if count > 1 else f"a {noun} was"
+        which = f"{count} runs in a row were" if count > 1 else "a run was"
         state = record_missed_run(alerts, state, job, result, f"{which} {verb}: {why}")
     return replace(state, overlaps=count)
 
@@ -302,7 +301,7 @@ def record_pause_skip(alerts: AlertState, state: JobState, job: Job, result: Exe
 
 def _record_skip(alerts: AlertState, state: JobState, job: Job, result: Execution, why: str) -> JobState:
     if _is_last_fire(alerts.scheduler, job, result):
-        return record_missed_run(alerts, state, job, result, f"its last fire was skipped: {why}")
+        return record_missed_run(alerts, state, job, result, f"its last scheduled run was skipped: {why}")
     return record_displaced_run(alerts, state, job, result, "skipped", why)
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
+from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.faults import ClusterCheck, Fault, RaisedBy
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import OWNER_CHANNEL
@@ -107,7 +108,7 @@ def _pause_faults(host: FeatureHost) -> FaultsByAlarm:
     pause = None if host.mirror.pause is None or host.is_scheduling_held() else host.mirror.pause.value
     if pause is None or not pause.is_active or host.now() - pause.since <= LONG_PAUSE_NS:
         return {}
-    by = f" by {pause.by}" if pause.by else ""
+    by = f" by {user_name(pause.by)}" if pause.by else ""
     reason = f": {pause.reason}" if pause.reason else ""
     details = f"It was paused{by} at {format_timestamp(pause.since)}{reason}. To resume it: dkron unpause"
     return {"pause": Fault("All scheduling has been paused for more than a day.", details)}

@@ -119,7 +119,7 @@ def assess(
         summary = problem
     elif not fired:
         status = ComparisonStatus.WAITING
-        summary = f"No fire on both sides {'since the job was edited' if edited else 'yet'}."
+        summary = f"No run on both sides {'since the job was edited' if edited else 'yet'}."
     elif agreed < agreed_for:
         status = ComparisonStatus.WAITING
         summary = f"Has agreed for {_format_span(agreed)} of {_format_span(agreed_for)}."

@@ -34,7 +34,7 @@ _CAUSE_MESSAGES: Final = {
     MismatchCause.CALENDAR: "a calendar or blackout excludes the time here; remove it if the job should run then",
     MismatchCause.PAUSE: "this cluster was paused; resume it, because shadows start nothing",
     MismatchCause.DISABLED_HERE: "the job is disabled here, or outside starts_at and expires_at; enable it",
-    MismatchCause.DOWN_HERE: "this cluster decided the fire too late, as after an outage; check the job's catchup",
+    MismatchCause.DOWN_HERE: "this cluster got to the run too late, as after an outage; check the job's catchup",
     MismatchCause.DOWN_THERE: "the old scheduler was down, or the job is disabled or has changed there; look there",
     MismatchCause.SCHEDULE: "the schedules differ; correct the job's schedule, or import it again",
     MismatchCause.GONE: "the old scheduler{nodes} doesn't have the job any more; import it again, or delete it here",
@@ -45,7 +45,7 @@ REMARK_MESSAGES: Final = {
     ComparisonRemark.INTERVAL: "The intervals are equal, but count from different starts.",
     ComparisonRemark.RANDOM_DELAY: "The old scheduler delays each run at random; "
     "here the job's spread is always the same.",
-    ComparisonRemark.OVERLAP: "Both sides leave out or delay fires while an earlier run is in flight.",
+    ComparisonRemark.OVERLAP: "Both sides leave out or delay runs while an earlier one is in progress.",
     ComparisonRemark.OUTPUT_TIMES: "The outputs only differ in the times that they contain.",
     ComparisonRemark.OUTPUT_VARIES: "The output here is not that of the last run there, "
     "but it may vary from run to run.",

@@ -52,7 +52,7 @@ def find_postponement_reason(job: Job, now: TimeNs, *, in_flight: bool) -> str:
     fire = first_fire_between(job, now, now + MIN_TIME_TO_NEXT_FIRE_NS)
     # Waiting only helps if a longer pause follows. A job that fires every few seconds would be postponed for ever.
     if fire is not None and first_fire_between(job, fire, fire + 2 * MIN_TIME_TO_NEXT_FIRE_NS) is None:
-        return "it is about to fire"
+        return "it is about to run"
     return ""
 
 

@@ -16,7 +16,7 @@ def reschedule(job: Job, fire: TimeNs, to: TimeNs) -> Job:
     """Return the job with `fire` moved to `to`. Schedules without that fire stay unchanged. Raises ScheduleError."""
     schedule = compile_schedule(job)
     if job.dependency is not None or schedule.next(fire - 1) != fire:
-        raise ScheduleError("the job has no fire at that time: choose one of its next fires", "fire")
+        raise ScheduleError("the job is not due at that time: choose one of its next runs", "fire")
     # A job's `spread` shifts all its fires, but the text of its schedule has the unshifted times.
     spread = schedule.shift if job.spread and isinstance(schedule, ShiftedSchedule) else 0
     fire -= spread

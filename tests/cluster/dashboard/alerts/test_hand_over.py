@@ -56,11 +56,11 @@ def test_what_broke_at_the_weekend_and_who_has_it(dashboard: Dashboard, server: 
 
     browser.script(AT_THE_WEEKEND)
     hand = Hand(browser)
-    hand.click("button", "Weekend")
+    hand.click("select[aria-label=Time] option", "Weekend")
     browser.shows(
         "payments blocks 1 job no file Finance created",
-        "by api Ask the bank for a new file.",
-        "Taken by bob, until",
+        "Ask the bank for a new file.",
+        "Acknowledged by bob, until",
         "the router is down",
         "Recovered prices answered 503",
     )
@@ -69,17 +69,19 @@ def test_what_broke_at_the_weekend_and_who_has_it(dashboard: Dashboard, server: 
     assert names == ["payments", "mirror"]
     check_looks(browser)
     browser.click("button", "Copy this list")
-    browser.shows("2 jobs are still broken", "- payments (Finance). Failing since", "no file Nobody has taken it.")
+    browser.shows(
+        "2 jobs are still broken", "- payments (Finance). Failing since", "no file Nobody has acknowledged it."
+    )
 
 
 def test_hand_over_to_a_colleague(dashboard: Dashboard, server: Server) -> None:  # noqa: F811
     browser, (agent, page) = dashboard.browser, server
     ran(agent, "backup", "echo 'no space left'; exit 1")
     browser.open(f"{page}/")
-    browser.click('[aria-label="Take backup"]')
+    browser.click('[aria-label="Acknowledge backup"]')
     browser.fill("#own-name", "Ann Lee")
-    browser.click("dialog button", "Take")
-    browser.shows("Taken by Ann Lee")
+    browser.click("dialog button", "Acknowledge")
+    browser.shows("Acknowledged by Ann Lee")
     browser.driver.refresh()
 
     hand = Hand(browser)

@@ -57,11 +57,8 @@ class Guarded:
 
     def buttons(self) -> set[str]:
         """Return the texts of the buttons and links in the heading."""
-        shown = "return [...document.querySelectorAll('.heading > .row > *')].map((one) => one.innerText.trim())"
-        return set(self.browser.script(shown))
-
-    def menu(self) -> list[str]:
-        return self.browser.script("return [...document.querySelectorAll('.nav a')].map((one) => one.innerText.trim())")
+        shown = "return [...document.querySelectorAll(arguments[0])].map((one) => one.innerText.trim())"
+        return set(self.browser.script(shown, ":is(.heading, .tab-head) > .row > *"))
 
 
 @pytest.fixture
@@ -78,7 +75,8 @@ def guarded(dashboard: Dashboard, make_agent: Callable[..., Agent], tmp_path: Pa
 def test_make_a_role_and_a_token_with_it(guarded: Guarded) -> None:
     browser = guarded.browser
     guarded.sign_in(ROOT, "/")
-    browser.click(".nav a", "Access")
+    browser.click(".nav a", "Settings")
+    browser.click(".tabs a", "Access")
     browser.shows("No tokens yet")
     browser.click(".tabs a", "Roles")
     browser.shows("Manages the cluster and all jobs")
@@ -156,7 +154,9 @@ def test_buttons_and_pages_follow_the_roles(guarded: Guarded) -> None:
     guarded.sign_in(ann, "/jobs/team-a-report")
     browser.find("button", "Run now")
     assert guarded.buttons() == {"Run now", "Run with options…", "Edit", "More"}
-    assert "Access" not in guarded.menu()
+    guarded.open("/groups")
+    browser.find(".tabs a", "Secrets")
+    assert browser.text_of(".tabs").split() == ["Groups", "Calendars", "Secrets"]
     guarded.open("/jobs/billing")
     browser.find("h1", "billing")
     assert guarded.buttons() == {"Run now", "Run with options…", "More"}
@@ -197,12 +197,12 @@ def test_only_those_who_may_run_a_job_take_its_failure(guarded: Guarded) -> None
         guarded.call("POST", f"jobs/{name}/run")
     guarded.sign_in(guarded.token("ann", "viewer", "on-call"), "/")
     browser.shows("Failing billing", "Failing backup")
-    browser.click('[aria-label="Take billing"]')
-    browser.find(".calm button", "Give back")
-    assert not {"Take", "Silence"} & {*browser.find(".troubles li", "backup").text.split()}
+    browser.click('[aria-label="Acknowledge billing"]')
+    browser.find(".calm button", "Unacknowledge")
+    assert not {"Acknowledge", "Silence"} & {*browser.find(".troubles li", "backup").text.split()}
 
     guarded.sign_in(guarded.token("vera", "viewer"), "/")
-    browser.shows("Taken by ann", "read-only access")
+    browser.shows("Acknowledged by ann", "read-only access")
     assert not browser.script("return document.querySelector('.troubles button')")
 
 

@@ -39,7 +39,7 @@ def test_who_did_what_to_a_job(dashboard: Dashboard) -> None:
 
     dashboard.open("/activity?name=acted&action=changed")
     browser.click("a.opens", "acted")
-    browser.shows("Changed by api", "Shop")
+    browser.shows("Changed by someone", "Shop")
 
 
 def test_refusals_and_where_they_came_from(dashboard: Dashboard) -> None:

@@ -55,7 +55,8 @@ def test_people_sign_in_act_under_their_names_and_sign_out(
         browser.click("a", "Changes")
         browser.shows("Created by anna")
 
-        browser.click(".nav a", "Access")
+        browser.click(".nav a", "Settings")
+        browser.click(".tabs a", "Access")
         browser.click(".tabs a", "Signed in")
         browser.find("tr .pill", "admin")
         assert browser.violations() == []

@@ -163,5 +163,5 @@ def test_take_and_give_back(sides: TwoSides) -> None:
     sides.call("POST", "jobs/tick/take", {"by_hand": True})
     browser.find("dialog", "there is nothing to switch")
     browser.click("dialog button", "Cancel")
-    browser.shows("dkron take --done tick", "Its fires have been waiting since")
+    browser.shows("dkron take --done tick", "Its runs have been waiting since")
     assert "Take" not in sides.buttons()

@@ -217,10 +217,10 @@ def test_bring_back_a_deleted_job(dashboard: Dashboard, leaderless: str) -> None
         client.put_job(job)
         client.delete_job("gone")
     browser.open(f"{leaderless}/ui/#/jobs/gone")
-    browser.shows("This job was deleted.", "Deleted by api")
+    browser.shows("This job was deleted.", "Deleted by someone")
     browser.click("button", "Bring back this version")
     browser.click("dialog button", "Bring back")
-    browser.shows("gone is as it was on", "Next fires")
+    browser.shows("gone is as it was on", "Next runs")
     with Client(leaderless) as client:
         assert client.job("gone")["schedule"] == "@every 1h"
     assert browser.refused(404) >= 1

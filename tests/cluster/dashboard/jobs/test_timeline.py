@@ -91,7 +91,7 @@ def test_find_an_overlap_and_move_a_job(night: Dashboard) -> None:
     browser, hand = night.browser, Hand(night.browser)
     night.open("/")
     hand.click(".nav a", "Timeline")
-    browser.shows("night-backup and night-vacuum overfill the group night (1 place), so a run waits")
+    browser.shows("night-backup and night-vacuum overlap, but the group night allows only 1 run at a time")
     hand.click("[aria-label='Move night-vacuum']")
     browser.shows("What if night-vacuum ran", "Solved", "31 runs move 20 min later")
     browser.find(".tl-bar.ghost")

@@ -63,7 +63,7 @@ def test_a_row_opens_its_run(dashboard: Dashboard) -> None:
     browser.shows("Jobs that can run here")
     dashboard.open("/runs?job=row")
     browser.click(".table td a", "row")
-    browser.shows("Next fires")
+    browser.shows("Next runs")
 
 
 def test_attempts_of_a_run_stand_together(dashboard: Dashboard) -> None:
@@ -135,7 +135,7 @@ def test_a_run_shows_the_command_that_it_ran(dashboard: Dashboard) -> None:
     dashboard.open(f"/jobs/renamed/executions/{run}")
     browser.shows("Command echo before Changed since command Started")
     browser.click("dd a", "renamed")
-    browser.shows("Next fires")
+    browser.shows("Next runs")
 
 
 def test_a_new_run_leads_to_its_output(dashboard: Dashboard) -> None:

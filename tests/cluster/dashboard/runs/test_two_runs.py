@@ -49,12 +49,12 @@ def test_compare_a_failed_run_with_the_last_good_one(dashboard: Dashboard) -> No
     first, failed = showcase.run(server, "two"), showcase.run(server, "two")
 
     dashboard.open(f"/jobs/two/executions/{failed['id']}")
-    browser.shows("Ask the shop first.", "api changed command and parameters", "It got other values for TO.")
+    browser.shows("Ask the shop first.", "someone changed command and parameters", "It got other values for TO.")
     assert not any(word in browser.text() for word in ("SHA-256", "epoch", "being sent"))
     assert browser.find("a", "Compare with previous run").get_attribute("hash").endswith(f"with={first['id']}")
     hand = Hand(browser)
     hand.click("a", "Compare with last good run")
-    browser.shows("Exit code 0 3", "$TO db1 db2", "api changed command and parameters", "2 lines differ")
+    browser.shows("Exit code 0 3", "$TO db1 db2", "someone changed command and parameters", "2 lines differ")
     assert hand.clicks == 1
     assert changed_lines(browser, "before") == ["sent 1200 rows"]
     assert changed_lines(browser, "after") == ["sent 0 rows", "no space"]
@@ -78,7 +78,7 @@ def test_compare_a_failed_run_with_the_last_good_one(dashboard: Dashboard) -> No
     browser.shows("42 lines differ")
 
     browser.click("a", "Swap sides")
-    browser.shows("Exit code 3 0", "$TO db2 db1", "api changed command and parameters")
+    browser.shows("Exit code 3 0", "$TO db2 db1", "someone changed command and parameters")
     browser.click(".sides .after a", "Pick another run")
     browser.click("a.pick", "Compare")
     browser.shows("the same, apart from times, durations or ids", "The same definition")

@@ -60,6 +60,7 @@ async def test_lists_have_only_visible_jobs(admin: Person, ben: Person, signed_i
     assert await get(ben, "/v1/folders") == {"name": [{"name": "b", "jobs": 3, "broken": 0, "blocked": 0}]}
     assert (await get(ben, "/v1/folders?by=owner"))["owner"] == [{"name": "b", "jobs": 3, "broken": 0, "blocked": 0}]
     assert list(await get(ben, "/v1/zones")) == ["b-one", "b-two", "b-three"]
+    assert list(await get(ben, "/v1/schedule/descriptions?job=a-one&job=b-one")) == ["b-one"]
     assert len(await get(await signed_in.token("all", "viewer"), "/v1/jobs")) == 5
 
 

@@ -37,16 +37,16 @@ def takers(node: ApiNode) -> list[str]:
 
 async def test_only_the_button_takes_the_failure(node: ApiNode, api: TestClient, path: str) -> None:
     shown = await page(api, path)
-    for words in (f"{JOB} is broken", "25m ago", "Nobody has taken it", "<button>Take it</button>"):
+    for words in (f"{JOB} is broken", "25m ago", "Nobody has acknowledged it", "<button>Acknowledge</button>"):
         assert words in shown
     assert "swordfish" not in shown
     assert takers(node) == []
-    assert f"You have taken {JOB}" in await page(api, path, form={"name": " Zoë \n<b>\0"})
+    assert f"You have acknowledged {JOB}" in await page(api, path, form={"name": " Zoë \n<b>\0"})
     assert takers(node) == ["Zoë <b> (via ops)"]
     (act,) = (stored.value for stored in node.mirror.audit_events.values() if stored.value.kind == "silence")
     assert (act.by, act.action, act.name, act.origin) == ("Zoë <b> (via ops)", "acknowledged", JOB, "127.0.0.1")
     node.now = NOW + HOUR
-    assert "Zoë &lt;b&gt; (via ops) took it 1h ago" in await page(api, path)
+    assert "acknowledged by Zoë &lt;b&gt; (via ops) 1h ago" in await page(api, path)
     await page(api, path, form=b"\xff")
     assert takers(node) == ["somebody (via ops)"]
 

@@ -203,8 +203,8 @@ async def test_a_failure_that_was_taken_and_taken_over(story: Story) -> None:
     for minute, name in ((0, "anna"), (10, "ben")):
         await story.call("POST", "jobs/job1/acknowledgement", name=name)
         await story.run(minute)
-    assert await story.told() == Mentions("taken by anna … 12:02")
-    assert "taken by ben" in await story.told(10)
+    assert await story.told() == Mentions("acknowledged by anna … 12:02")
+    assert "acknowledged by ben" in await story.told(10)
 
 
 async def test_no_channel_a_later_one_and_messages_that_are_gone(story: Story) -> None:

@@ -167,7 +167,7 @@ async def test_a_switch_waits_for_a_quiet_moment(stage: Stage) -> None:
     await stage.until(waiting=Mentions("in flight here … overlap"))
     stage.node.now = NOW + 58 * SECOND
     await stage.node.finish(run)
-    await stage.until(waiting="it is about to fire")
+    await stage.until(waiting="it is about to run")
     await stage.until(side="there")
     assert await stage.sides() == [False, None, True]
 

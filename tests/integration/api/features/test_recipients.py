@@ -65,8 +65,8 @@ async def test_thresholds_levels_and_escalations(api: TestClient) -> None:
     notify = {"to": ["night"], "on": ["failure"], "after": "3", "level": "urgent", "escalate": {"to": "boss"}}
     await create(api, "b", notify=notify)
     assert (await told(api, "b"))["description"] == (
-        "night urgently, when it fails 3 times in a row; ops, if nobody takes the failure within 10m; "
-        "boss, if nobody takes the failure within 30m"
+        "night urgently, when it fails 3 times in a row; ops, if nobody acknowledges the failure within 10m; "
+        "boss, if nobody acknowledges the failure within 30m"
     )
 
 

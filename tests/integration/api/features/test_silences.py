@@ -192,7 +192,7 @@ async def test_a_failure_is_taken_and_given_back(node: ApiNode, api: TestClient)
     assert (await read(api, "/v1/jobs/job1"))["taken_by"] == "api"
     assert await (await api.delete(path)).json() == second
     assert (await read(api, "/v1/jobs/job1"))["taken_by"] == ""
-    assert "nobody has taken" in await problem(await api.delete(path), 404)
+    assert "nobody has acknowledged" in await problem(await api.delete(path), 404)
 
 
 async def test_a_failure_is_handed_over_with_its_note(node: ApiNode, api: TestClient) -> None:

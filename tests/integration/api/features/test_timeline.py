@@ -233,7 +233,7 @@ async def test_only_the_schedule_of_that_fire_moves_and_the_spread_counts(node: 
     ("body", "field", "words"),
     [
         ({"fire": "2027-01-04T14:00:00Z", "to": "2027-01-04T14:45:00Z"}, "to", "write a schedule"),
-        ({"fire": "2027-01-04T14:01:00Z", "to": "2027-01-04T15:00:00Z"}, "fire", "no fire at that time"),
+        ({"fire": "2027-01-04T14:01:00Z", "to": "2027-01-04T15:00:00Z"}, "fire", "not due at that time"),
         ({"fire": "2027-01-04T14:00:00Z"}, "to", "is missing"),
         ({"schedule": "61 * * * *"}, "schedule", "out of range"),
         ({"schedule": "@daily", "to": "2027-01-04T14:00:00Z"}, "schedule", "one or the other"),

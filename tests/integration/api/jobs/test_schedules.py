@@ -11,6 +11,15 @@ from tests.integration.api.conftest import SECOND, create, problem
 from tests.support.agents.api_node import ApiNode
 
 
+async def test_schedules_of_several_jobs_in_words(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    await create(api, "hello", schedule="H H * * *")
+    await create(api, "child", schedule="", parent_job="hello")
+    path = "/v1/schedule/descriptions?job=hello&job=child&job=gone"
+    assert await (await api.get(path)).json() == {"hello": "At 16:57", "child": "After every success of hello"}
+    monkeypatch.setattr("dkronpy.api.jobs.schedules.readable_schedule", lambda job: None)  # as if from a later release
+    assert (await (await api.get(path)).json())["hello"] == ""
+
+
 async def test_next_fires(api: TestClient) -> None:
     await create(api, schedule="0 30 2 * * *", timezone="Europe/Berlin", expires_at="2026-11-20T12:00:00Z")
     async with api.get("/v1/jobs/job1/next?count=5") as response:

@@ -35,7 +35,7 @@ from tests.support.mentions import Mentions
         ({"schedule": "* * * *"}, "schedule", "4 fields"),
         ({"schedule": "@every 5"}, "schedule", "has no unit"),
         ({"schedule": "x" * 5000}, "schedule", "1000"),
-        ({"schedule": "0 0 31 2 *"}, "schedule", "never fires"),
+        ({"schedule": "0 0 31 2 *"}, "schedule", "never runs"),
         ({"timezone": "Mars/Phobos"}, "timezone", "Mars/Phobos"),
         ({"timezone": "../../etc/passwd"}, "timezone", "unknown time zone"),
         ({"timezone": "Mars/Phobos", "schedule": "", "parent_job": "p"}, "timezone", "Mars/Phobos"),

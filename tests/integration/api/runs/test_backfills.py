@@ -182,7 +182,7 @@ async def test_times_without_an_offset_are_in_the_zone_of_the_job(node: ApiNode,
         ({"from": at(5), "parallel": 0}, "parallel", "at least 1"),
         ({"from": at(5), "parallel": 101}, "parallel", "at most 100"),
         ({"from": at(5), "dry_run": "maybe"}, "dry_run", "true or false"),
-        ({"from": "2026-11-01T00:00:00Z"}, "from", "more than 10000 fires"),
+        ({"from": "2026-11-01T00:00:00Z"}, "from", "more than 10000 runs"),
     ],
 )
 async def test_rejects_invalid_backfills(node: ApiNode, api: TestClient, body: Any, field: str, says: str) -> None:

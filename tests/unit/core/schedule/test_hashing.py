@@ -136,7 +136,7 @@ def test_derived_values_are_allowed(texts, job, hash):
         ("0 H(a-b) * * *", "hour 'A'", "Allowed: 0-23"),
         ("0 H(1) * * *", "hour 'H(1)'", "H(1-5)/5"),
         ("* * * * HH", "day of week 'HH'", "it is invalid"),
-        ("0 0 H(30-31) 2 *", "never fires", "month '2'"),
+        ("0 0 H(30-31) 2 *", "never runs", "month '2'"),
     ],
 )
 def test_invalid(text, place, mend):

@@ -73,7 +73,7 @@ def schedule(text: str, name: str) -> Schedule:
     try:
         return parse(text, name)
     except ScheduleError as error:
-        assume("never fires" not in str(error))
+        assume("never runs" not in str(error))
         raise
 
 

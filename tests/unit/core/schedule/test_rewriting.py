@@ -85,7 +85,7 @@ def test_the_time_counts_on_the_clock_of_the_schedule() -> None:
         ("RRULE:FREQ=WEEKLY;BYDAY=MO,TU", DAY, "within its days"),
         ("RRULE:FREQ=HOURLY;INTERVAL=5", HOUR, "counts its times"),
         ("RDATE:20270201T100000", HOUR, "single dates"),
-        ("DTSTART:20270201T100000 RRULE:FREQ=DAILY", -HOUR, "would not fire"),
+        ("DTSTART:20270201T100000 RRULE:FREQ=DAILY", -HOUR, "would not run"),
     ],
 )
 def test_what_no_schedule_can_say_is_refused(text: str, by: int, why: str) -> None:

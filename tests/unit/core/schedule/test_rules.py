@@ -80,7 +80,7 @@ def test_dateutil_agrees(rule, start, ahead):
     try:
         schedule = parse(text, "UTC")
     except ScheduleError as error:
-        assume("never fires" not in str(error))
+        assume("never runs" not in str(error))
         raise
     count = int(rule.partition("COUNT=")[2] or 0)
     if count and len(found := fires_of(schedule, start - timedelta(seconds=1), count + 1)) == count:
@@ -241,12 +241,12 @@ def test_monthly_rules_of_names_have_no_missing_month():
         ("RRULE:FREQ=DAILY EXRULE:FREQ=WEEKLY", "'EXRULE:FREQ=WEEKLY' is not allowed"),
         ("RRULE:FREQ=DAILY # daily", "'#' is not allowed"),
         ("RRULE;X=1:FREQ=DAILY", "RRULE has no parameters"),
-        ("RRULE:FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=30", "never fires: no day matches"),
-        ("DTSTART:20260106T000000 RRULE:FREQ=DAILY;INTERVAL=7;BYDAY=MO", "never fires"),
-        ("DTSTART:20260101T000030 RRULE:FREQ=SECONDLY;INTERVAL=60;BYSECOND=0", "never fires"),
-        ("RRULE:FREQ=SECONDLY;BYSETPOS=2", "never fires"),
-        ("DTSTART:20260101T000000 RRULE:FREQ=DAILY;UNTIL=20251231", "never fires"),
-        ("RDATE:20260101T000000 EXDATE:20260101T000000", "never fires"),
+        ("RRULE:FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=30", "never runs: no day matches"),
+        ("DTSTART:20260106T000000 RRULE:FREQ=DAILY;INTERVAL=7;BYDAY=MO", "never runs"),
+        ("DTSTART:20260101T000030 RRULE:FREQ=SECONDLY;INTERVAL=60;BYSECOND=0", "never runs"),
+        ("RRULE:FREQ=SECONDLY;BYSETPOS=2", "never runs"),
+        ("DTSTART:20260101T000000 RRULE:FREQ=DAILY;UNTIL=20251231", "never runs"),
+        ("RDATE:20260101T000000 EXDATE:20260101T000000", "never runs"),
         ("RRULE:FREQ=DAILY;BYHOUR=" + "9," * 6000, "at most 10000"),
         ("RRULE:FREQ=DÄILY", "'Ä'"),
     ],

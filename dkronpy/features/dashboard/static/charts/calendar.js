@@ -30,7 +30,7 @@ export function Calendar({ job, days, zone }) {
   const month = (date, index) => date.endsWith('-01') && html`<span key=${date} class="month" style=${{ gridColumn: placeOf(index).gridColumn }}>${named(date, 'month')}</span>`;
   return html`<div class="stack-small">
     <h3>${[...new Set([dates[0], dates.at(-1)])].map((date) => named(date, 'day')).join(' to ')}</h3>
-    <p class="unseen">Runs that succeeded: ${total('good')}; runs that did not: ${total('bad')}; fires that did not run: ${total('none')}.</p>
+    <p class="unseen">Runs that succeeded: ${total('good')}; runs that did not: ${total('bad')}; runs that did not start: ${total('none')}.</p>
     <div class="calendar ${weekly ? 'weekly' : ''}" aria-hidden="true">
       ${weekly && dates.slice(0, -14).map(month)}
       ${dates.map((date, index) => html`<${Day} key="day ${date}" job=${job} date=${date} day=${days[date]} most=${most} zone=${zone} place=${placeOf(index)} />`)}

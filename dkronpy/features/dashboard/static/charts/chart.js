@@ -115,7 +115,7 @@ function options(place, series, height, zone) {
       { ...axis, size: 70, incrs: STEPS, values: (_, ticks) => ticks.map((tick) => (tick ? span(tick).replace('.0 s', ' s') : '0')) },
     ],
     series: [
-      { label: 'Fire', value: (_, value) => (value === null ? '–' : show(value * SECOND, 'full', zone)) },
+      { label: 'Due', value: (_, value) => (value === null ? '–' : show(value * SECOND, 'full', zone)) },
       ...series.map((one) => ({
         label: one.label, stroke: colour(one.tone), width: one.line ? 1.5 : 0, paths: one.line ? undefined : () => null,
         points: { show: true, size: 5, fill: colour(one.tone), stroke: colour(one.tone) }, value: (_, value) => (value === null ? '–' : span(value)),

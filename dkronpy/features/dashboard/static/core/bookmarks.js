@@ -7,7 +7,7 @@ const VIEWS = new Map([
   ['busy', { path: ['runs'], query: { status: 'running' } }],
   ['executions', { path: ['runs'], query: {} }],
   ['members', { path: ['nodes'], query: {} }],
-  ['settings', { path: [], query: {} }],
+  ['settings', { path: ['groups'], query: {} }],
   ['login', { path: [], query: {} }],
 ]);
 

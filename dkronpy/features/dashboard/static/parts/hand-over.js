@@ -1,4 +1,4 @@
-// Taking a failure, and handing it over with a note and a text to send.
+// Acknowledging a failure, and handing it over with a note and a text to send.
 import { html, useState } from '../lib.js';
 import { jobPath, post } from '../core/api.js';
 import { overview } from '../core/live.js';
@@ -11,9 +11,9 @@ import { Lengths, NameField, RequestDialog } from './silence-dialog.js';
 const LENGTHS = { '4h': '4 hours', '1d': '1 day', '3d': '3 days' };
 
 const acknowledge = (job, body = {}) => post(jobPath(job, 'acknowledgement'), { name: givenName.value, ...body });
-const youHave = (job) => `You have taken ${job}. Reminders stop.`;
+const youHave = (job) => `You have acknowledged ${job}. Reminders stop.`;
 
-/** Take a job's failure, also from somebody else. Somebody without a name is asked for it first. */
+/** Acknowledge a job's failure, or take it over. Somebody without a name is asked for it first. */
 export function take(job) {
   if (myName()) return attempt(() => acknowledge(job), youHave(job));
   openDialog(TakeDialog, { job });
@@ -26,7 +26,7 @@ function TakeDialog({ job, onClose }) {
     toast(youHave(job));
     onClose();
   };
-  return html`<${RequestDialog} title="Take ${job}" action="Take" send=${send} onClose=${onClose}>
+  return html`<${RequestDialog} title="Acknowledge ${job}" action="Acknowledge" send=${send} onClose=${onClose}>
     <p>Your colleagues see that you work on it. This browser remembers your name.</p>
     <${NameField} autofocus />
   <//>`;

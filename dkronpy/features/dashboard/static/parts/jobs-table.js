@@ -14,11 +14,12 @@ import { Flaps, isTroubled, WaitsFor } from './trouble.js';
 
 const COLUMNS = [
   { title: 'Job', sort: 'name' }, { title: 'State', sort: 'status' }, { title: 'Last runs', className: 'bars-cell' }, { title: 'Last run', className: 'last' },
-  { title: 'Next fire', sort: 'next', className: 'next' }, { title: 'Schedule', sort: 'schedule' }, { title: 'Owner', sort: 'owner', className: 'owner' },
+  { title: 'Next run', sort: 'next', className: 'next' }, { title: 'Schedule', sort: 'schedule' }, { title: 'Owner', sort: 'owner', className: 'owner' },
   { title: 'Notifies', className: 'tells' },
 ];
 
-export function JobsTable({ jobs, recent, told, sort, order, marked, onMark }) {
+/** `wordsOf(name)` is a job's schedule in words: undefined while that loads, and '' if the server can't tell. */
+export function JobsTable({ jobs, recent, told, wordsOf, sort, order, marked, onMark }) {
   const acts = may('run') || may('edit');
   const all = jobs.every((job) => marked.has(job.name));
   const mark = (names, on) => {
@@ -33,12 +34,12 @@ export function JobsTable({ jobs, recent, told, sort, order, marked, onMark }) {
       ${COLUMNS.map((column) => html`<${Column} key=${column.title} ...${column} current=${sort} order=${order} />`)}
       ${acts && html`<th scope="col"><span class="unseen">Actions</span></th>`}
     </tr></thead>
-    <tbody>${jobs.map((job) => html`<${Row} key=${job.name} job=${job} ticks=${recent[job.name]} told=${told[job.name]}
+    <tbody>${jobs.map((job) => html`<${Row} key=${job.name} job=${job} ticks=${recent[job.name]} told=${told[job.name]} words=${wordsOf(job.name)}
       box=${acts && box(`Select ${job.name}`, marked.has(job.name), [job.name])} />`)}</tbody>
   </table></div>`;
 }
 
-function Row({ job, ticks, told, box }) {
+function Row({ job, ticks, told, words, box }) {
   const last = ticks?.find((tick) => tick.seconds !== null || tick.state === 'running');
   return html`<tr>
     ${box && html`<td class="box">${box}</td>`}
@@ -52,7 +53,7 @@ function Row({ job, ticks, told, box }) {
     <td class="bars-cell"><${Strip} job=${job} ticks=${ticks} /></td>
     <td class="nowrap muted last" title=${last ? [show(last.at, 'full', job.timezone), last.seconds !== null && `took ${span(last.seconds * 1000)}`].filter(Boolean).join(', ') : ''}>${last && relative(last.at)}</td>
     <td class="nowrap next" title=${job.next ? show(job.next, 'full', job.timezone) : ''}>${job.next && relative(job.next)}</td>
-    <td class="schedule rest"><${ScheduleText} job=${job} /></td>
+    <td class="schedule rest">${words !== undefined && html`<div><${ScheduleText} job=${job} words=${words} /></div>`}</td>
     <td class="muted owner short">${job.owner}</td>
     <td class="tells"><${Told} told=${told} /></td>
     ${box && html`<td class="acts"><${RowActions} job=${job} /></td>`}
@@ -87,13 +88,19 @@ function Column({ title, sort, className, current, order }) {
     ${sort ? html`<button type="button" class="sorter" onClick=${turned}>${title}${sorted ? (order === 'ASC' ? ' ↑' : ' ↓') : ''}</button>` : html`<span>${title}</span>`}</th>`;
 }
 
-/** The schedule, with the zone of its times of day if that isn't the viewer's. */
-export function ScheduleText({ job }) {
+/** The beginning of words that only name times of day. */
+const DAILY = /^At(?= [\d:]+((,| and) [\d:]+)*$)/;
+
+/** The schedule as it was written, or in `words`, with the zone of its times of day if that isn't the viewer's. */
+export function ScheduleText({ job, words = '' }) {
   if (job.parent_job) return html`<span class="muted">after <a href=${href(['jobs', job.parent_job])}>${job.parent_job}</a></span>`;
   if (job.depends_on && !job.schedule) return html`<span class="muted">after ${job.depends_on.parents.map((parent) => parent.job).join(', ')}</span>`;
   const more = job.schedules.map((entry) => entry.schedule);
   const texts = [job.schedule, ...more].filter(Boolean);
-  if (!texts.length) return html`<span class="muted">manual only</span>`;
+  if (texts.every((text) => text === '@manually')) return html`<span class="muted">only on request</span>`;
   const elsewhere = !texts[0].startsWith('@every') && !texts[0].startsWith('@manually') && !isHere(homeOf(job));
-  return html`<code>${texts[0]}</code>${elsewhere && html` <span class="muted small nowrap">${placeOf(homeOf(job))}</span>`}${texts.length > 1 && html` <span class="muted small">and ${texts.length - 1} more</span>`}`;
+  const zone = elsewhere && !words.includes(homeOf(job)) && html` <span class="muted small nowrap">${placeOf(homeOf(job))}</span>`;
+  // The row's own link covers the cell, and would hide the title of anything but another link.
+  if (words) return html`<a tabindex="-1" href=${href(['jobs', job.name])} title=${[words, ...texts].join('\n')}>${words.replace(DAILY, 'Daily at')}</a>${zone}`;
+  return html`<code>${texts[0]}</code>${zone}${texts.length > 1 && html` <span class="muted small">and ${texts.length - 1} more</span>`}`;
 }

@@ -5,10 +5,10 @@ import { html, useEffect } from '../lib.js';
 export const LONG_TITLE = 40;
 
 /** The view's title, for the tab and for the page. */
-export function Heading({ title, crumbs, children, aside }) {
+export function Heading({ title, windowTitle = title, crumbs, children, aside }) {
   useEffect(() => {
-    document.title = `${title} · dkronpy`;
-  }, [title]);
+    document.title = `${windowTitle} · dkronpy`;
+  }, [windowTitle]);
   return html`<div class="heading">
     <div>${crumbs && html`<nav class="crumbs" aria-label="Path">${crumbs}</nav>`}<h1 class="two-lines" dir="auto" title=${title.length > LONG_TITLE ? title : undefined}>${title}</h1>${aside}</div>
     <div class="row">${children}</div>

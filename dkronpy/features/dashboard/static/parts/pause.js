@@ -21,8 +21,8 @@ export function PauseDialog({ onClose }) {
   };
   return html`<${Dialog} title="Pause scheduling" onClose=${onClose}>
     <form class="stack" onSubmit=${submit}>
-      <p>No job fires until you resume scheduling; fires in between are recorded as skipped. Current runs continue.</p>
-      <p>Urgent jobs report their skipped fires unless you silence them.</p>
+      <p>No scheduled run starts until you resume scheduling; those in between are recorded as skipped. Current runs continue.</p>
+      <p>Urgent jobs report their skipped runs unless you silence them.</p>
       <div><label for="pause-reason">Reason</label>
         <input id="pause-reason" class="input" autofocus value=${reason} onInput=${(event) => setReason(event.target.value)} /></div>
       <div class="actions"><button type="button" class="button" onClick=${onClose}>Cancel</button>
@@ -39,10 +39,10 @@ export async function resume() {
 /** The links open new tabs, because this list is only shown once. With `opener`, these inherit the sign-in. */
 function Skipped({ jobs, total, onClose }) {
   return html`<${Dialog} title="The pause has skipped ${counted(total, 'job', 'jobs')}" onClose=${onClose}>
-    <p>These fires are not caught up. Choose a job to run it now, in a new tab.</p>
+    <p>These runs are not caught up. Choose a job to run it now, in a new tab.</p>
     <ul class="stack-small">${jobs.map(({ job, due, urgent, last }) => html`<li key=${job}>
       <a href=${href(['jobs', job], { dialog: 'run' })} target="_blank" rel="opener">${job}</a> was due on ${show(due)}.
-      <strong>${urgent && ' It is urgent.'}${last && ' It never fires again.'}</strong></li>`)}
+      <strong>${urgent && ' It is urgent.'}${last && ' It is never due again.'}</strong></li>`)}
       ${total > jobs.length && html`<li>${counted(total - jobs.length, 'more job', 'more jobs')}</li>`}
     </ul>
     <div class="actions"><button type="button" class="button" onClick=${onClose}>Close</button></div>

@@ -6,6 +6,7 @@ import { connection, overview } from '../core/live.js';
 import { helping } from '../core/keys.js';
 import { loading, stale, useWaiting } from '../core/load.js';
 import { period } from '../core/period.js';
+import { personOf } from '../core/person.js';
 import { clock, theme } from '../core/prefs.js';
 import { href, route } from '../core/router.js';
 import { locked, token, who } from '../core/session.js';
@@ -64,12 +65,6 @@ function skip(event) {
   document.getElementById('main').focus();
 }
 
-/** Whether the user may open the view of this name. */
-function usable(name) {
-  const { need } = viewOf({ path: [name], query: {} });
-  return need === 'view' || may(need);
-}
-
 function Side() {
   const state = overview.value;
   const current = entryOf(route.value.path);
@@ -78,7 +73,7 @@ function Side() {
     <a class="brand" href=${href([])}><${Logo} />dkronpy</a>
     <nav class="nav" aria-label="Views">
       <${SearchButton} />
-      ${VIEWS.filter(({ name, wanted }) => usable(name) && (!wanted || wanted(state) || current === name)).map((view) => html`<a key=${view.name} href=${href(view.name === 'overview' ? [] : [view.name], { time: period() })}
+      ${VIEWS.filter(({ name, wanted }) => !wanted || wanted(state) || current === name).map((view) => html`<a key=${view.name} href=${href(view.name === 'overview' ? [] : [view.name], { time: period() })}
           class=${view.apart && 'apart'} aria-current=${current === view.name ? 'page' : undefined}>
         <${Icon} name=${view.icon} />${view.title}
         ${view.name === 'runs' && running ? html`<span class="count" aria-label="${running} running">${running}</span>` : null}
@@ -110,7 +105,7 @@ function Notices() {
       <span class="grow">This cluster has been standing by since ${show(state.pause.since)}. Jobs run in the other cluster, and are changed there.</span>
     </div>`}
     ${state?.pause.paused && !state.pause.standby && html`<div class="notice" role="status"><${Icon} name="pause" />
-      <span class="grow">Scheduling has been paused since ${show(state.pause.since)} by <bdi>${state.pause.by}</bdi>${state.pause.reason && html`: <bdi>${state.pause.reason}</bdi>`}.</span>
+      <span class="grow">Scheduling has been paused since ${show(state.pause.since)} by <bdi>${personOf(state.pause.by)}</bdi>${state.pause.reason && html`: <bdi>${state.pause.reason}</bdi>`}.</span>
       ${may('admin') && html`<button type="button" class="button" onClick=${resume}>Resume</button>`}
     </div>`}
     ${may('view') && !may('run') && html`<div class="notice" role="status">

@@ -3,7 +3,7 @@ import { html } from '../lib.js';
 import { useMayRun } from '../core/access.js';
 import { ask } from '../core/api.js';
 import { overview } from '../core/live.js';
-import { myName } from '../core/person.js';
+import { byPerson, myName, personOf } from '../core/person.js';
 import { href } from '../core/router.js';
 import { dayKey, now, show } from '../core/time.js';
 import { attempt, confirm, openDialog } from './dialog.js';
@@ -16,7 +16,7 @@ import { askToSilence } from './silence-dialog.js';
 
 const at = (time) => show(time, dayKey(time) === dayKey(now.value) ? 'minute' : 'short');
 
-const kindOf = ({ taken, windows }) => (taken ? 'Taken' : windows.length ? 'Maintenance' : 'Silenced');
+const kindOf = ({ taken, windows }) => (taken ? 'Acknowledged' : windows.length ? 'Maintenance' : 'Silenced');
 const iconOf = ({ taken, windows }) => (taken ? 'person' : windows.length ? 'calendar' : 'bell-off');
 
 /** Until when a silence applies, or from when it does next. */
@@ -37,16 +37,16 @@ function scopeOf({ jobs, nodes, channels }) {
 
 /** Who has made a silence or has a failure, and their note. `end` stands between them. */
 function byWhom({ created_by: author, handed_over_by: passed, reason }, end = '') {
-  const facts = [author && `by ${author}`, passed && `from ${passed}`, end].filter(Boolean).join(', ');
+  const facts = [byPerson(author).trim(), passed && `from ${personOf(passed)}`, end].filter(Boolean).join(', ');
   return [facts, reason].filter(Boolean).join(': ');
 }
 
-/** Taken by bob, from ann, until 15:30: the disk is ordered */
+/** Acknowledged by bob, from ann, until 15:30: the disk is ordered */
 export const whoHas = (silence) => `${kindOf(silence)} ${byWhom(silence, silence.active_until && `until ${at(silence.active_until)}`)}`;
 
 /** Marks a row that is silenced, or says who has taken it. With the `silence` itself, it also says why. */
 export function Silenced({ silence, takenBy }) {
-  const words = silence ? whoHas(silence) : takenBy ? `Taken by ${takenBy}` : 'Silenced';
+  const words = silence ? whoHas(silence) : takenBy ? `Acknowledged${byPerson(takenBy)}` : 'Silenced';
   return html`<span class="silenced small"><${Icon} name=${takenBy || silence?.taken ? 'person' : 'bell-off'} /><span><${Remark} text=${words} /></span></span>`;
 }
 
@@ -61,7 +61,7 @@ export function TakeOrSilence({ job, ...others }) {
 
 function UntakenButtons({ job, taken, silenced, plain = false }) {
   const silence = () => askToSilence({ kind: 'jobs', names: [job], troubled: true });
-  return html`${!taken && html`<${Button} icon="person" word="Take" name=${job} plain=${plain} onClick=${() => take(job)} />`}
+  return html`${!taken && html`<${Button} icon="person" word="Acknowledge" name=${job} plain=${plain} onClick=${() => take(job)} />`}
     ${!silenced && html`<${Button} icon="bell-off" word="Silence" name=${job} plain=${plain} onClick=${silence} />`}`;
 }
 
@@ -89,7 +89,7 @@ function Button({ icon, word, name, plain, onClick }) {
 }
 
 function EndButton({ silence }) {
-  const [word, done] = silence.taken ? ['Give back', 'The failure is given back.']
+  const [word, done] = silence.taken ? ['Unacknowledge', 'The failure is no longer acknowledged.']
     : silence.windows.length ? ['Remove', 'The maintenance window is removed.'] : ['End', 'The silence has ended.'];
   const end = async () => {
     const text = `Remove it for ${scopeOf(silence)}? It will not apply again.`;

@@ -83,7 +83,7 @@ const REASONS = {
   excluded: 'a calendar or blackout excludes this time',
   no_target: 'no live node has the job’s tags',
   outside_window: 'too late for the catch-up window',
-  superseded: 'a newer fire replaced it',
+  superseded: 'a newer run replaced it',
   not_wanted: 'late, and the job doesn’t catch up',
   too_many_targets: 'more matching nodes than one run can use',
   queue_full: 'the job’s queue was full',
@@ -104,7 +104,7 @@ const WAITING = {
 
 /** What prevented, delays or ended an execution, in one line; '' if its state, its output and its exit code say it all. */
 export function reasonOf(run) {
-  const many = run.count > 1 ? `${run.count} fires: ` : '';
+  const many = run.count > 1 ? `${run.count} runs: ` : '';
   if (run.reason in SKIPS && run.error) return many + run.error;
   if (run.state === 'queued') return WAITING[run.reason] ?? (run.reason ? REASONS[run.reason] ?? run.reason : (ms(run.not_before) > now.value ? `to retry ${relative(run.not_before)}` : 'to retry'));
   if (run.reason) return many + (REASONS[run.reason] ?? run.reason);

@@ -4,6 +4,7 @@ import { get } from '../core/api.js';
 import { useEvents } from '../core/live.js';
 import { useLoad, useThrottled } from '../core/load.js';
 import { limitsOf, period } from '../core/period.js';
+import { byPerson, personOf, recordedName } from '../core/person.js';
 import { href, route } from '../core/router.js';
 import { relative, show } from '../core/time.js';
 import { Dialog, openDialog } from '../parts/dialog.js';
@@ -17,7 +18,7 @@ const MOST = 1000;
 
 const ACTIONS = {
   created: 'Created', changed: 'Changed', enabled: 'Enabled', disabled: 'Disabled', deleted: 'Deleted', restored: 'Restored', ran: 'Started', ended: 'Ended',
-  cleared: 'Cleared history', paused: 'Paused', resumed: 'Resumed', drained: 'Drained', undrained: 'Undrained', used: 'Used', tested: 'Tested', acknowledged: 'Took', read: 'Looked up', reported: 'Reported',
+  cleared: 'Cleared history', paused: 'Paused', resumed: 'Resumed', drained: 'Drained', undrained: 'Undrained', used: 'Used', tested: 'Tested', acknowledged: 'Acknowledged', read: 'Looked up', reported: 'Reported',
   imported: 'Imported', left: 'Removed', drilled: 'Drilled', 'signed-in': 'Signed in', 'signed-out': 'Signed out', refused: 'Refused',
 };
 
@@ -47,7 +48,7 @@ export function Activity() {
   const { by = '', from = '', action = '', kind = '', name = '' } = route.value.query;
   const [limit, setLimit] = useState(FIRST);
   const { data, error, reload } = useLoad(
-    (signal) => get('activity', { by, from, action, kind, name, ...limitsOf(period()), limit }, { signal }),
+    (signal) => get('activity', { by: recordedName(by), from, action, kind, name, ...limitsOf(period()), limit }, { signal }),
     [by, from, action, kind, name, period(), limit],
   );
   const soon = useThrottled(reload, 1000);
@@ -73,7 +74,7 @@ function Acts({ acts }) {
     <thead><tr>${['Time', 'Who', 'From', 'Action', 'What', 'Details'].map((title) => html`<th key=${title} scope="col" class=${title === 'From' && 'from'}>${title}</th>`)}</tr></thead>
     <tbody>${acts.map((act) => html`<tr key=${act.id}>
       <td class="nowrap muted" title=${relative(act.at)}>${show(act.at, 'short')}</td>
-      <td class="short" title=${act.by}>${act.by || html`<span class="muted">unknown</span>`}</td>
+      <td class="short" title=${act.by}>${act.by ? personOf(act.by) : html`<span class="muted">unknown</span>`}</td>
       <td class="short muted from" title=${act.from}>${act.from}</td>
       <td class="nowrap ${act.allowed ? '' : 'tone-bad'}">${ACTIONS[act.action] ?? act.action}${act.count > 1 && ` ${act.count} times`}</td>
       <td class="first nowrap"><${What} act=${act} /></td>
@@ -87,7 +88,7 @@ function Values({ act, onClose }) {
     [field, { old: old ?? undefined, new: old === fresh ? `${fresh} (changed)` : fresh ?? undefined }] // both values of a secret look the same
   ));
   return html`<${Dialog} title=${`${KINDS[act.kind]?.[0] ?? act.kind} ${act.name}`} onClose=${onClose}>
-    <p class="muted">${ACTIONS[act.action] ?? act.action}: ${act.by}, ${show(act.at, 'full')}</p>
+    <p class="muted">${ACTIONS[act.action] ?? act.action}${byPerson(act.by)}, ${show(act.at, 'full')}</p>
     <${Difference} changes=${Object.fromEntries(changes)} />
     ${act.cut && html`<p class="tone-warn">These values were too large: some are shortened or left out.</p>`}
     <div class="actions"><button type="button" class="button" onClick=${onClose}>Close</button></div>

@@ -7,7 +7,8 @@ import { useLoad, useThrottled } from '../core/load.js';
 import { href } from '../core/router.js';
 import { attempt, Dialog } from '../parts/dialog.js';
 import { Icon } from '../parts/icons.js';
-import { Card, Empty, Failure, Heading } from '../parts/page.js';
+import { Card, Empty, Failure } from '../parts/page.js';
+import { TabbedHeading } from '../parts/tabbed.js';
 
 const SHOWN = 8;
 const HEARD = ['execution', 'job', 'group'];
@@ -21,11 +22,11 @@ export function Groups() {
     setEditing(null);
     reload();
   };
-  return html`<${Heading} title="Concurrency groups">
+  return html`<${TabbedHeading} name="groups" about="Concurrency groups limit how many runs of their jobs are in progress at once.">
       ${may('edit-all') && html`<button type="button" class="button primary" onClick=${() => setEditing({ name: '', max: 1, description: '' })}><${Icon} name="plus" />New group</button>`}
     <//>
     ${error && html`<${Failure} error=${error} />`}
-    ${data && html`<${Card} flush title="">${data.length === 0 ? html`<${Empty}>No concurrency groups yet. A group limits how many runs of its jobs are in progress at once.<//>` : html`<div class="scroll"><table class="table as-cards">
+    ${data && html`<${Card} flush title="">${data.length === 0 ? html`<${Empty}>No concurrency groups yet.<//>` : html`<div class="scroll"><table class="table as-cards">
       <thead><tr><th scope="col">Group</th><th scope="col">In use</th><th scope="col">Running</th><th scope="col">Waiting</th>
         ${may('edit-all') && html`<th scope="col"><span class="unseen">Edit</span></th>`}</tr></thead>
       <tbody>${data.map((group) => html`<tr key=${group.name}>

@@ -3,6 +3,7 @@ import { computed, effect } from '../lib.js';
 import { overview } from '../core/live.js';
 import { loading } from '../core/load.js';
 import { lazy } from '../parts/lazy.js';
+import { SETTINGS, TABS, TIMELINE } from '../parts/tabbed.js';
 import { NotFound } from './not-found.js';
 import { Overview } from './overview/overview.js';
 
@@ -42,16 +43,12 @@ export const VIEWS = [
   { name: 'overview', title: 'Overview', icon: 'overview' },
   { name: 'jobs', title: 'Jobs', icon: 'jobs' },
   { name: 'runs', title: 'Runs', icon: 'runs' },
-  { name: 'timeline', title: 'Timeline', icon: 'timeline' },
-  { name: 'load', title: 'Upcoming load', icon: 'load' },
+  TIMELINE,
   { name: 'compare', title: 'Compare', icon: 'compare', wanted: (state) => state?.jobs.shadow || state?.jobs.moving },
   { name: 'notifications', title: 'Notifications', icon: 'bell', apart: true },
   { name: 'activity', title: 'Activity', icon: 'person' },
   { name: 'nodes', title: 'Nodes', icon: 'nodes', apart: true },
-  { name: 'groups', title: 'Groups', icon: 'groups' },
-  { name: 'calendars', title: 'Calendars', icon: 'calendar' },
-  { name: 'secrets', title: 'Secrets', icon: 'lock' },
-  { name: 'access', title: 'Access', icon: 'key' },
+  SETTINGS,
 ];
 
 const FORMS = {
@@ -59,7 +56,10 @@ const FORMS = {
 };
 
 /** The name of the entry that a path belongs to. */
-export const entryOf = ([first = 'overview']) => FORMS[first] ?? first;
+export function entryOf([first = 'overview']) {
+  const page = FORMS[first] ?? first;
+  return TABS[page]?.entry?.name ?? page;
+}
 
 /**
  * {component, props, key, need} of the view at this path and query. A new `key` creates the view again. `need`: what the user
@@ -77,7 +77,7 @@ function found({ path, query }) {
       if (third === 'compare' && fourth) return { component: RunComparison, props: { job: second, id: fourth, other: query.with }, key: `${key} ${query.with}` };
       if (third === 'runs' && fourth) return { component: Execution, props: { job: second, run: fourth }, key };
       return second ? { component: Job, props: { name: second }, key } : { component: Jobs, props: {}, key };
-    case 'new': return { component: Editor, props: { from: query.from }, key: `new ${query.from ?? ''}`, need: 'edit' };
+    case 'new': return { component: Editor, props: { from: query.from, after: query.after }, key: `new ${query.from ?? ''} ${query.after ?? ''}`, need: 'edit' };
     case 'import': return { component: Import, props: {}, key, need: 'edit' };
     case 'edit': return { component: second ? Editor : NotFound, props: { name: second }, key, need: 'edit' };
     case 'runs': return { component: Runs, props: {}, key };
@@ -93,8 +93,8 @@ function found({ path, query }) {
     case 'calendars': return second ? { component: Calendar, props: { name: second }, key } : { component: Calendars, props: {}, key };
     case 'calendar': return { component: CalendarEditor, props: { name: second }, key, need: 'edit-all' };
     case 'load': return { component: Load, props: {}, key };
-    case 'secrets': return { component: Secrets, props: {}, key, need: 'edit' };
-    case 'access': return { component: Access, props: { tab: second }, key: first, need: 'admin' };
+    case 'secrets': return { component: Secrets, props: {}, key, need: TABS.secrets.need };
+    case 'access': return { component: Access, props: { tab: second }, key: first, need: TABS.access.need };
     case 'role': return { component: Role, props: { name: second }, key, need: 'admin' };
     default: return { component: NotFound, props: {}, key };
   }

@@ -3,11 +3,13 @@ import { html, useState } from '../lib.js';
 import { ask, get } from '../core/api.js';
 import { useEvents } from '../core/live.js';
 import { useLoad, useThrottled } from '../core/load.js';
+import { byPerson } from '../core/person.js';
 import { href } from '../core/router.js';
 import { relative, show } from '../core/time.js';
 import { attempt, confirm, Dialog } from '../parts/dialog.js';
 import { Icon } from '../parts/icons.js';
-import { Card, Empty, Failure, Heading } from '../parts/page.js';
+import { Card, Empty, Failure } from '../parts/page.js';
+import { TabbedHeading } from '../parts/tabbed.js';
 import { Field } from './editor/field.js';
 import { put, useDraft, useSaving } from './editor/form.js';
 
@@ -27,12 +29,12 @@ export function Secrets() {
     setEditing(null);
     reload();
   };
-  return html`<${Heading} title="Secrets">
+  return html`<${TabbedHeading} name="secrets" about="Secrets are passwords and keys that jobs get in their environment. Nobody can read them here.">
       <button type="button" class="button primary" onClick=${() => setEditing(BLANK)}><${Icon} name="plus" />New secret</button>
     <//>
     ${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title="">${data.length === 0
-      ? html`<${Empty}>No secrets yet. A secret is a password or key that a job gets in its environment, and that nobody can read here.<//>`
+      ? html`<${Empty}>No secrets yet.<//>`
       : html`<div class="scroll"><table class="table as-cards">
         <thead><tr>${['Secret', 'Used by', 'Set'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}<th scope="col"><span class="unseen">Actions</span></th></tr></thead>
         <tbody>${data.map((secret) => html`<${Row} key=${secret.name} secret=${secret} onChange=${() => setEditing({ name: secret.name, description: secret.description })} onDelete=${() => remove(secret)} />`)}</tbody>
@@ -46,7 +48,7 @@ function Row({ secret: { name, description, jobs, updated_at: at, updated_by: by
     <td class="wide"><span class="row">${jobs.length === 0 && html`<span class="muted">no job</span>`}
       ${jobs.slice(0, SHOWN).map((job) => html`<a key=${job} class="pill" href=${href(['jobs', job])}>${job}</a>`)}
       ${jobs.length > SHOWN && html`<span class="muted">and ${jobs.length - SHOWN} more</span>`}</span></td>
-    <td class="muted" title=${show(at)}>${relative(at)} by ${by}</td>
+    <td class="muted" title=${show(at)}>${relative(at)}${byPerson(by)}</td>
     <td class="acts"><div class="row"><button type="button" class="button" aria-label="Change ${name}" onClick=${onChange}>Change…</button>
       <button type="button" class="button plain remove" aria-label="Delete ${name}" title="Delete" onClick=${onDelete}><${Icon} name="trash" /></button></div></td>
   </tr>`;

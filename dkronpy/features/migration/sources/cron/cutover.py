@@ -132,7 +132,7 @@ class CronCutover:
             return "the clock has just skipped an hour, and cron may still be starting its jobs"
         delay = line.entry.env.get("RANDOM_DELAY", "")
         if delay.isdecimal() and int(delay) and self._was_due_since(line, self._now - (int(delay) + 1) * MINUTE):
-            return f"cron may still start its last fire, because of RANDOM_DELAY={delay}"
+            return f"cron may still start its last run, because of RANDOM_DELAY={delay}"
         return ""
 
     def _was_due_since(self, line: LocatedLine, since: TimeNs) -> bool:

@@ -241,7 +241,7 @@ def _describe_pending_fire(cron_job: CronJob, jobs: Sequence[BatchJob], since: T
     """Return why a CronJob can't be suspended now, or "". It must first start all its fires up to `since`."""
     fire = None if cron_job.spec.suspend else cron_job.next_fire(jobs, now)
     if fire is not None and (fire <= since or abs(fire - now) <= _CONTROLLER_LAG_NS):
-        return f"the CronJob has yet to start its fire of {format_rfc3339(fire)}"
+        return f"the CronJob has yet to start its run of {format_rfc3339(fire)}"
     return ""
 
 

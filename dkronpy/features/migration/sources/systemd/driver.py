@@ -231,7 +231,7 @@ def _pending_fire(job: Job, timer: TimerState, until: TimeNs) -> TimeNs:
 
 
 def _describe_pending_fire(timer: TimerState, fire: TimeNs) -> str:
-    return f"{timer.name} has yet to trigger its fire of {format_rfc3339(fire)}"
+    return f"{timer.name} has yet to trigger its run of {format_rfc3339(fire)}"
 
 
 def _describe_run_in_flight(job: Job, manager: ServiceManager, timing: TimerTiming) -> str:
@@ -264,4 +264,4 @@ def _spread_shift(job: Job) -> DurationNs:
 
 
 def _describe_spread_delay(cut: TimeNs, limit: TimeNs) -> str:
-    return f"the job's `spread` delays its current fire until {format_rfc3339(cut)}" if cut > limit else ""
+    return f"the job's `spread` delays its current run until {format_rfc3339(cut)}" if cut > limit else ""

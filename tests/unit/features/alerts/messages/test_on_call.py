@@ -39,7 +39,7 @@ async def test_a_job_that_flaps() -> None:
     assert " It failed on db1: no route to db9\n" in said
     assert "  | no route to db9\n" in said
     assert "It works at the moment." in said
-    assert f"Take it: {URL}/take/sync.{FLAPS.since}.ops\n" in said
+    assert f"Acknowledge: {URL}/take/sync.{FLAPS.since}.ops\n" in said
     assert "single failures give no message" in said
     assert "It works at the moment." not in await world.text(failed("sync", flapping=FLAPS))
     assert await world.title(failed("sync", flapping=FLAPS, occasion=NotificationReason.REMINDER)) == (
@@ -73,7 +73,7 @@ async def test_flapping_is_told_as_it_is_now() -> None:
     world.now += DAY
     said = await world.text(about)
     assert said.startswith("sync has stayed well since yesterday\n")
-    assert "Take it" not in said
+    assert "Acknowledge" not in said
     assert "no route" not in said
 
 
@@ -96,17 +96,17 @@ async def test_a_job_that_takes_longer_each_day() -> None:
 @pytest.mark.parametrize(
     ("occasion", "pattern"),
     [
-        (NotificationReason.ESCALATED, r"Not taken: x failed.*db9\n\nOthers .*nobody"),
+        (NotificationReason.ESCALATED, r"Not acknowledged: x failed.*db9\n\nOthers .*nobody"),
         (NotificationReason.UNSILENCED, r"x .*still broken.*db9\n\n.*silence by anna"),
-        (NotificationReason.RETURNED, r"x .*still broken.*db9\n\n.*taken by anna.*nobody"),
-        (NotificationReason.TAKEN, r"x is taken by anna\n\nNode: "),
+        (NotificationReason.RETURNED, r"x .*still broken.*db9\n\n.*acknowledged by anna.*nobody"),
+        (NotificationReason.TAKEN, r"x is acknowledged by anna\n\nNode: "),
     ],
 )
 async def test_occasions(occasion: NotificationReason, pattern: str) -> None:
     world = await broken("x")
     said = await world.text(failed("x", occasion=occasion, by="anna"))
     assert re.match(pattern, said)
-    assert ("Take it: " in said) == (occasion is not NotificationReason.TAKEN)
+    assert ("Acknowledge: " in said) == (occasion is not NotificationReason.TAKEN)
 
 
 async def test_a_failure_that_was_taken_while_the_message_waited() -> None:
@@ -114,10 +114,10 @@ async def test_a_failure_that_was_taken_while_the_message_waited() -> None:
     world.mirror.table(SILENCES)["1"] = Versioned(Silence(jobs=("x",), taken=True, until=NOW + HOUR, by="anna"), 1)
     about = failed("x", occasion=NotificationReason.ESCALATED)
     said = await world.text(about)
-    assert re.match(r"x failed.*\n\n.*is taken by anna", said)
-    assert "Take it" not in said
+    assert re.match(r"x failed.*\n\n.*is acknowledged by anna", said)
+    assert "Acknowledge" not in said
     world.now += HOUR
-    assert (await world.title(about)).startswith("Not taken: ")
+    assert (await world.title(about)).startswith("Not acknowledged: ")
 
 
 async def test_a_job_that_is_no_longer_watched() -> None:
@@ -198,7 +198,7 @@ async def test_a_common_cause() -> None:
     assert await world.title(*about, failed("lone", cause="a disk on db1 is full")) == (
         f"10 jobs failed: {CAUSE}; lone failed on db1"
     )
-    assert "To take it:    dkron job ack NAME\n" in await world.text(*about, url="")
+    assert "To acknowledge: dkron job ack NAME\n" in await world.text(*about, url="")
 
 
 async def test_urgent_jobs_come_first() -> None:

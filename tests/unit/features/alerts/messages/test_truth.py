@@ -248,7 +248,7 @@ async def test_no_message_says_what_does_not_hold(seed: int) -> None:
             r"n2 is away|Start n2": story.node != "away",
             r"is back": story.node != "back",
             r"drained": story.node != "drained",
-            r"(?i)still|urgent|take it|taken|has not|so far|fix the|waits? for": not any(story.troubled),
+            r"(?i)still|urgent|acknowledge|has not|so far|fix the|waits? for": not any(story.troubled),
             r"works? again|succeeded|have to do anything": all(story.troubled),
             r"\b1 (more )?(jobs|runs|days)|\b([2-9]|\d\d) (job|run|day)\b|\b1 job (fail|work|are|have)\b": True,
             r" {2}\w+ {2}|\.\.| [,.:;]|\(\)|\bon( and|:|,|$)|None": True,

@@ -56,7 +56,7 @@ async def test_a_failed_run() -> None:
         "Fix the cause, then run the job again. Its next run is due on Mon 21 Dec, 02:30 CET.\n"
         "\n"
         f"Details: {URL}/ui/#/jobs/backup/executions/{DUE}-2-db1\n"
-        f"Take it: {URL}/take/backup.{DUE - DAY}.ops\n"
+        f"Acknowledge: {URL}/take/backup.{DUE - DAY}.ops\n"
         f"Run it now: {URL}/ui/#/jobs/backup?dialog=run\n"
         f"Silence: {URL}/ui/#/jobs/backup?dialog=silence\n"
     )
@@ -67,9 +67,9 @@ async def test_without_a_dashboard_it_names_the_command() -> None:
     world.job("backup")
     said = await world.text(failed("backup"), url="")
     assert said.endswith(
-        "To run it now: dkron job run backup\n"
-        "To take it:    dkron job ack backup\n"
-        "To silence it: dkron job silence backup --for 2h\n"
+        "To run it now:  dkron job run backup\n"
+        "To acknowledge: dkron job ack backup\n"
+        "To silence:     dkron job silence backup --for 2h\n"
     )
     assert "http" not in said
 

@@ -85,7 +85,7 @@ def test_green_needs_a_fire_on_both_sides() -> None:
     sides = two_sides("0 0 1 * *")
     sides.see([], 20 * DAY)
     assert sides.assess().status == "waiting"
-    assert sides.assess().summary == Mentions("No fire … yet")
+    assert sides.assess().summary == Mentions("No run … yet")
     sides.see(sides.fires(30 * DAY), 30 * DAY, after=20 * DAY)
     assert sides.assess().status == "green"
 
@@ -103,7 +103,7 @@ def test_a_mended_job_becomes_green_that_much_later() -> None:
     sides.see(runs, 2 * DAY + 30 * MINUTE, after=DAY)
     assert sides.assess().status == "green"
     sides.edit(2 * DAY + 31 * MINUTE, timezone="Asia/Kolkata")
-    assert sides.assess().summary == Mentions("No fire … edited")
+    assert sides.assess().summary == Mentions("No run … edited")
 
 
 def test_a_quiet_job_is_seldom_stored() -> None:

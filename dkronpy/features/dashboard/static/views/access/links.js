@@ -3,6 +3,7 @@ import { html } from '../../lib.js';
 import { ask, get } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
+import { byPerson } from '../../core/person.js';
 import { href } from '../../core/router.js';
 import { who } from '../../core/session.js';
 import { relative, show } from '../../core/time.js';
@@ -37,7 +38,7 @@ export function Links() {
         <tbody>${data.map((link) => html`<tr key=${path(link)}>
           <td class="first"><a class="name" href=${href(['jobs', link.job_name])}>${link.job_name}</a><div class="muted small">${link.id} ${link.description}</div></td>
           <td>${link.owner ? html`${link.owner} <span class="muted">${VIA[link.owner_via]}</span>` : html`<span class="muted">no owner</span>`}
-            <div class="muted small" title=${show(link.created_at)}>made ${relative(link.created_at)} by ${link.created_by}</div></td>
+            <div class="muted small" title=${show(link.created_at)}>made ${relative(link.created_at)}${byPerson(link.created_by)}</div></td>
           <td class=${link.used_at ? '' : 'muted'} title=${link.used_at ? show(link.used_at) : ''}>${link.used_at ? `used ${relative(link.used_at)}` : 'never used'}</td>
           <td class="wide ${link.fault ? 'tone-warn' : ''}">${link.fault ?? `works until ${show(link.expires_at, 'short')}`}</td>
           <td class="acts"><div class="row">

@@ -3,6 +3,7 @@ import { html, useEffect, useRef, useState } from '../../lib.js';
 import { ask, get, post } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
+import { byPerson } from '../../core/person.js';
 import { who } from '../../core/session.js';
 import { relative, show } from '../../core/time.js';
 import { Copy } from '../../parts/copy.js';
@@ -51,7 +52,7 @@ function Table({ tokens, onRevoke }) {
   return html`<div class="scroll"><table class="table as-cards">
     <thead><tr>${['Token', 'Roles', 'Last used', 'Expires'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}<th scope="col"><span class="unseen">Revoke</span></th></tr></thead>
     <tbody>${tokens.map((token) => html`<tr key=${token.name}>
-      <td class="first"><span class="name">${token.name}</span><div class="muted small" title=${show(token.created_at)}>made ${relative(token.created_at)} by ${token.created_by}</div></td>
+      <td class="first"><span class="name">${token.name}</span><div class="muted small" title=${show(token.created_at)}>made ${relative(token.created_at)}${byPerson(token.created_by)}</div></td>
       <td class="wide"><${RoleNames} names=${token.roles} /></td>
       <td class=${token.used_at ? '' : 'muted'} title=${token.used_at ? show(token.used_at) : ''}>${token.used_at ? `used ${relative(token.used_at)} from ${token.used_from}` : 'never used'}</td>
       <td class=${token.expired ? 'tone-warn' : token.expires_at ? '' : 'muted'} title=${token.expires_at ? show(token.expires_at) : ''}>${token.expires_at

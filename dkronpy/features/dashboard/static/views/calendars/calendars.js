@@ -7,7 +7,8 @@ import { useLoad, useThrottled } from '../../core/load.js';
 import { href } from '../../core/router.js';
 import { inWords } from '../../parts/excluded.js';
 import { Icon } from '../../parts/icons.js';
-import { Card, Empty, Failure, Heading } from '../../parts/page.js';
+import { Card, Empty, Failure } from '../../parts/page.js';
+import { TabbedHeading } from '../../parts/tabbed.js';
 
 const SHOWN = 3;
 
@@ -31,12 +32,12 @@ export function Calendars() {
   const { data, error, reload } = useLoad(fetchAll, []);
   const soon = useThrottled(reload, 1000);
   useEvents(['calendar', 'job'], [], (name, { change }) => (name === 'ready' || name === 'calendar' || (name === 'job' && change !== 'changed')) && soon());
-  return html`<${Heading} title="Calendars">
+  return html`<${TabbedHeading} name="calendars" about="Calendars say when jobs don’t run, such as on public holidays.">
       ${may('edit-all') && html`<a class="button primary" href=${href(['calendar'])}><${Icon} name="plus" />New calendar</a>`}
     <//>
     ${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title="">${data.length === 0
-      ? html`<${Empty}>No calendars yet. A calendar says when jobs don’t run, such as on public holidays.<//>`
+      ? html`<${Empty}>No calendars yet.<//>`
       : html`<div class="scroll"><table class="table as-cards">
         <thead><tr><th scope="col">Calendar</th><th scope="col">Next excluded</th><th scope="col">Used by</th></tr></thead>
         <tbody>${data.map((calendar) => html`<${Row} key=${calendar.name} calendar=${calendar} />`)}</tbody></table></div>`}<//>`}`;

@@ -95,7 +95,7 @@ function sentenceOf(comparison) {
     case 'green': return '';
     case 'here': return [
       `Taken from ${schedulerOf(comparison)} on ${show(move.cut, 'short')}.`,
-      counts.once > 0 && `${counted(counts.once, 'fire')} ran on exactly one side.`,
+      counts.once > 0 && `${counted(counts.once, 'run')} started on exactly one side.`,
       comparison.status === 'unwatched' && summary,
     ].filter(Boolean).join(' ');
     default: return summary;

@@ -64,7 +64,7 @@ function Standing({ comparison }) {
     <${Facts} facts=${[
       ['Runs', `${sideOf(comparison)}${side === 'there' ? '; here it is a shadow' : ''}`],
       ['Follows', follows.length > 0 && follows.map((parent) => html`<a key=${parent} href=${addressOf(parent)}>${parent}</a> `)],
-      ['Fires', countsOf(counts)],
+      ['Runs', countsOf(counts)],
       ['Results', countsOf(counts, RESULTS)],
       ['Agreed for', agreedOf(comparison)],
       ['Compared since', since && show(since)],
@@ -107,12 +107,12 @@ function Differences({ comparison: { job, differences } }) {
 
 /** How long after their fires here the old runs that agree have started. */
 function delayOf({ least_delay_seconds: least, most_delay_seconds: most }) {
-  return most === null ? '' : `${[...new Set([span(least * 1000), span(most * 1000)])].join(' to ')} after the fire`;
+  return most === null ? '' : `${[...new Set([span(least * 1000), span(most * 1000)])].join(' to ')} after it is due`;
 }
 
 function Machines({ machines }) {
   return html`<${Card} flush title="Machines"><div class="scroll"><table class="table as-cards">
-    <thead><tr>${['Machine', 'Fires', 'Starts', 'Time zone', 'Records up to'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}</tr></thead>
+    <thead><tr>${['Machine', 'Runs', 'Starts', 'Time zone', 'Records up to'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}</tr></thead>
     <tbody>${machines.map((machine) => html`<tr key=${machine.node}>
       <td class="first"><span class="name">${machine.node || 'all'}</span> ${machine.from_file && html`<span class="pill">from a file</span>`}</td>
       <td class="wide path">${countsOf(machine.counts) || html`<span class="muted">none yet</span>`}

@@ -28,7 +28,7 @@ export function switchOf(comparison) {
     `It is being ${doing} ${schedulerOf(comparison)}.`,
     move.by_hand && `That is done by hand: switch it there, then run dkron ${way.route} --done ${job}.`,
     move.waiting && `Not done yet: ${move.waiting}.`,
-    move.fires_wait_since && `Its fires have been waiting since ${show(move.fires_wait_since)}.`,
+    move.fires_wait_since && `Its runs have been waiting since ${show(move.fires_wait_since)}.`,
   ].filter(Boolean).join(' ');
 }
 
@@ -44,8 +44,8 @@ function stepsOf(way, jobs) {
   const alike = jobs.every((one) => one.move.scheduler === first.move.scheduler);
   const [stop, resume] = (alike && STOPS[first.move.scheduler]) || ['It is stopped at its old scheduler', 'It is resumed at its old scheduler'];
   return way === TAKE
-    ? [`${stop}.`, 'From its next fire on it runs here, and so do the jobs that run after it.']
-    : ['It becomes a shadow here, and so do the jobs that run after it.', `${resume}, and runs there from its next fire on. A job that is disabled here stays stopped there.`];
+    ? [`${stop}.`, 'From then on it runs here, and so do the jobs that run after it.']
+    : ['It becomes a shadow here, and so do the jobs that run after it.', `${resume}, and runs there from then on. A job that is disabled here stays stopped there.`];
 }
 
 /**
@@ -72,7 +72,7 @@ export function SwitchDialog({ wish: { way, names, fits }, comparisons, onMoves,
     ${jobs.length > 0 && html`<div class="prose">
       ${names.size > 1 && html`<p class="switched" tabindex="0">${jobs.map(({ job }) => job).join(', ')}</p><p>For each of them:</p>`}
       <ol>${stepsOf(way, jobs).map((step) => html`<li key=${step}>${step}</li>`)}</ol>
-      <p>No fire runs twice or is missed; one that is due during the switch may run late. If the old scheduler can’t be changed, the switch is called off.</p>
+      <p>No run starts twice or is missed; one that is due during the switch may run late. If the old scheduler can’t be changed, the switch is called off.</p>
     </div>`}
     <div class="actions">
       <button type="button" class="button" autofocus onClick=${onClose}>${sent ? 'Close' : 'Cancel'}</button>

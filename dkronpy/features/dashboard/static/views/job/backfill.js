@@ -2,9 +2,10 @@
 import { html, useState } from '../../lib.js';
 import { jobPath, post, postOnce } from '../../core/api.js';
 import { show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { attempt, Dialog } from '../../parts/dialog.js';
 
-const POLICIES = { missing: 'that did not run', failed: 'that did not run or failed', all: 'all' };
+const POLICIES = { missing: 'that did not start', failed: 'that did not start or failed', all: 'all' };
 const SHOWN = 12;
 
 export function BackfillDialog({ job, onClose }) {
@@ -23,7 +24,7 @@ export function BackfillDialog({ job, onClose }) {
     event.preventDefault();
     const path = jobPath(job.name, 'backfill');
     if (!choice) return setChoice(await attempt(() => post(path, body(true))));
-    if (await attempt(() => postOnce(path, body(false)), `${choice.fires.length} fires of ${job.name} will run.`)) onClose();
+    if (await attempt(() => postOnce(path, body(false)), `${counted(choice.fires.length, 'run')} of ${job.name} will start.`)) onClose();
     return undefined;
   };
   return html`<${Dialog} title="Backfill" onClose=${onClose}>
@@ -32,14 +33,14 @@ export function BackfillDialog({ job, onClose }) {
         <input id="backfill-from" class="input" type="datetime-local" step="1" required value=${from} onInput=${changed(setFrom)} /></div>
       <div><label for="backfill-to">To</label>
         <input id="backfill-to" class="input" type="datetime-local" step="1" value=${to} aria-describedby="backfill-help" onInput=${changed(setTo)} />
-        <p id="backfill-help" class="small muted">Your time zone. Leave empty for now.</p></div>
-      <div><label for="backfill-policy">Fires</label>
+        <p id="backfill-help" class="small muted">Your time zone. If you leave it empty, the backfill goes up to now.</p></div>
+      <div><label for="backfill-policy">Scheduled runs</label>
         <select id="backfill-policy" class="input" value=${policy} onChange=${changed(setPolicy)}>
           ${Object.entries(POLICIES).map(([value, word]) => html`<option key=${value} value=${value}>${word}</option>`)}</select></div>
       ${choice && html`<${Choice} choice=${choice} zone=${job.timezone} />`}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button type="submit" class="button primary" disabled=${choice && !choice.fires.length}>${choice ? `Run ${choice.fires.length} fires` : 'Preview'}</button>
+        <button type="submit" class="button primary" disabled=${choice && !choice.fires.length}>${choice ? `Start ${counted(choice.fires.length, 'run')}` : 'Preview'}</button>
       </div>
     </form>
   <//>`;
@@ -48,7 +49,7 @@ export function BackfillDialog({ job, onClose }) {
 function Choice({ choice, zone }) {
   const { fires } = choice;
   const told = Object.entries(choice.left_out).map(([reason, count]) => `${count} ${reason.replaceAll('_', ' ')}`).join(', ');
-  return html`<div role="status"><p>${fires.length === 0 ? 'No fires to run.' : `${fires.length} fires will run, one after another:`}</p>
+  return html`<div role="status"><p>${fires.length === 0 ? 'There is nothing to run.' : `${counted(fires.length, 'run')} will start${fires.length > 1 ? ', one after another' : ''}:`}</p>
     <ol class="small">${fires.slice(0, SHOWN).map((time) => html`<li key=${time}>${show(time, 'full', zone)}</li>`)}</ol>
     ${told && html`<p class="small muted">Skipped: ${told}.</p>`}
     ${fires.length > SHOWN && html`<p class="small muted">and ${fires.length - SHOWN} more</p>`}</div>`;

@@ -2,6 +2,7 @@
 import { html } from '../../lib.js';
 import { ask, get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
+import { personOf } from '../../core/person.js';
 import { href } from '../../core/router.js';
 import { relative, show } from '../../core/time.js';
 import { attempt } from '../../parts/dialog.js';
@@ -31,6 +32,6 @@ function Asked({ job, trigger, mayRun, reload }) {
     await attempt(() => ask('DELETE', jobPath(job.name, 'triggers', trigger.run_id)), 'The run was cancelled.');
     reload();
   };
-  return html`<li><span class="what">Due ${show(trigger.at, 'full', job.timezone)} <span class="muted">(${relative(trigger.at)}) by <bdi>${trigger.triggered_by}</bdi>${trigger.trigger_description && html`: <bdi>${trigger.trigger_description}</bdi>`}</span></span>
+  return html`<li><span class="what">Due ${show(trigger.at, 'full', job.timezone)} <span class="muted">(${relative(trigger.at)}) by <bdi>${personOf(trigger.triggered_by)}</bdi>${trigger.trigger_description && html`: <bdi>${trigger.trigger_description}</bdi>`}</span></span>
     ${mayRun && html`<button type="button" class="button" onClick=${cancel}>Cancel</button>`}</li>`;
 }

@@ -4,6 +4,7 @@ import { get } from '../../core/api.js';
 import { overview } from '../../core/live.js';
 import { useLoad } from '../../core/load.js';
 import { route } from '../../core/router.js';
+import { tagWords } from '../../core/targets.js';
 import { Choice, TextFilter } from '../../parts/filters.js';
 
 /** The states to choose from, and what the API calls them. An address can combine several with commas. */
@@ -61,6 +62,6 @@ export function JobFilters({ listed }) {
 function Common({ name, label, all, folders }) {
   if (!folders.length && !route.value.query[name]) return null;
   const largest = new Set([...folders].sort((a, b) => b.jobs - a.jobs).slice(0, MOST));
-  const options = folders.filter((folder) => largest.has(folder)).map((folder) => [folder.name, `${folder.name} (${folder.jobs.toLocaleString('en')})`]);
+  const options = folders.filter((folder) => largest.has(folder)).map((folder) => [folder.name, `${name === 'tag' ? tagWords(folder.name) : folder.name} (${folder.jobs.toLocaleString('en')})`]);
   return html`<${Choice} name=${name} label=${label} choices=${[['', all], ...options]} />`;
 }

@@ -4,6 +4,7 @@ import { get } from '../../core/api.js';
 import { overview } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { href, route } from '../../core/router.js';
+import { tagWords } from '../../core/targets.js';
 import { Icon } from '../../parts/icons.js';
 import { Card, Empty, Failure } from '../../parts/page.js';
 import { BLOCKED, Shown } from '../../parts/state.js';
@@ -33,9 +34,10 @@ export function JobFolders({ filters, onShown }) {
 
 function Folder({ folder: { name, jobs, broken, blocked }, open }) {
   const { path, query } = route.value;
+  const title = name && query.by === 'tag' ? tagWords(name) : name;
   const address = href(path, { ...query, page: '', folder: open ? '' : name, none: open || name ? '' : 'true' });
   return html`<div class="folder"><${Icon} name="down" className=${open ? '' : 'closed'} />
-    <a class="opens name ${name ? '' : 'muted'}" href=${address} aria-expanded=${open ? 'true' : 'false'}>${name || 'Other jobs'}</a>
+    <a class="opens name ${name ? '' : 'muted'}" href=${address} aria-expanded=${open ? 'true' : 'false'}>${title || 'Other jobs'}</a>
     <span class="muted">${jobs.toLocaleString('en')} ${jobs === 1 ? 'job' : 'jobs'}</span>
     ${broken > 0 && html`<span class="state tone-bad"><${Icon} name="cross" />${broken.toLocaleString('en')} still broken</span>`}
     ${blocked > 0 && html`<${Shown} ...${BLOCKED} word="${blocked.toLocaleString('en')} blocked" />`}

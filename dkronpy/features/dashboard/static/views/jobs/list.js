@@ -19,8 +19,12 @@ export function JobList({ filters, onShown }) {
   const { data, error, reload, change } = useLoad((signal) => fetchPage(query, signal), [JSON.stringify(query)]);
   useEffect(() => data && onShown?.(true), [data === null]);
   const names = data?.jobs.map((job) => job.name) ?? [];
-  const recent = useLoad((signal) => (names.length ? get('recent', { job: names }, { signal }) : Promise.resolve({})), [names.join('\n')]);
-  const told = useLoad((signal) => (names.length ? get('recipients', { job: names }, { signal }) : Promise.resolve({})), [data?.jobs.map((job) => job.name + job.updated_at).join('\n')]);
+  const aboutJobs = (path) => (signal) => (names.length ? get(path, { job: names }, { signal }) : Promise.resolve({}));
+  const recent = useLoad(aboutJobs('recent'), [names.join('\n')]);
+  const versions = data?.jobs.map((job) => job.name + job.updated_at).join('\n');
+  const told = useLoad(aboutJobs('recipients'), [versions]);
+  const schedules = useLoad(aboutJobs('schedule/descriptions'), [versions]);
+  const wordsOf = (name) => (schedules.error ? '' : schedules.data?.[name]);
   const soon = useThrottled(() => {
     reload();
     recent.reload();
@@ -35,7 +39,7 @@ export function JobList({ filters, onShown }) {
   return html`
     ${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title="">
-      ${data.jobs.length ? html`<${JobsTable} jobs=${data.jobs} recent=${recent.data ?? {}} told=${told.data ?? {}} sort=${sort} order=${order}
+      ${data.jobs.length ? html`<${JobsTable} jobs=${data.jobs} recent=${recent.data ?? {}} told=${told.data ?? {}} wordsOf=${wordsOf} sort=${sort} order=${order}
           marked=${marked} onMark=${setMarked} />` : html`<${Empty}>${Object.keys(filters).length ? 'No matching jobs.' : 'There are no jobs yet.'}<//>`}
       <${Pager} page=${number} size=${PAGE} total=${data.total} onPage=${(next) => setQuery({ page: next === 1 ? '' : next })} />
     <//>`}

@@ -5,6 +5,7 @@ import { get } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { period } from '../../core/period.js';
+import { byPerson } from '../../core/person.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
 import { nodePath, undrain } from '../../parts/node-actions.js';
@@ -47,7 +48,7 @@ export function Node({ name }) {
         <${Fold} title="Summary"><${Facts} facts=${[
           ['Role', node.leader ? 'server, leader' : node.server ? 'server' : 'agent'], ['Version', node.version], ['Gossip', node.address],
           ['Running', node.running], ['Starting', node.ordered || ''],
-          ['Drained', node.drained && `since ${show(node.drained.since)} by ${node.drained.by}`],
+          ['Drained', node.drained && `since ${show(node.drained.since)}${byPerson(node.drained.by)}`],
           ['Limits', limitsOf(node)],
           ['Tags', html`<${Tags} tags=${node.tags} all />`],
         ]} /><//>

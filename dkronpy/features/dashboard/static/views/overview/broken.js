@@ -3,6 +3,7 @@ import { html } from '../../lib.js';
 import { may } from '../../core/access.js';
 import { connection } from '../../core/live.js';
 import { period } from '../../core/period.js';
+import { byPerson } from '../../core/person.js';
 import { href, linkTo, route, setQuery } from '../../core/router.js';
 import { relative, show } from '../../core/time.js';
 import { counted } from '../../core/words.js';
@@ -65,7 +66,7 @@ function Row({ one, runs }) {
 
 /** Whose job it is, who changed it, and what its notes say. */
 function About({ one: { job, owner, notes, created_at: created, updated_at: updated, updated_by: author } }) {
-  const change = `${updated === created ? 'created' : 'changed'} ${relative(updated)}${author && ` by ${author}`}`;
+  const change = `${updated === created ? 'created' : 'changed'} ${relative(updated)}${byPerson(author)}`;
   return html`<span class="about">
     ${owner && html`<span title="Owner">${owner}</span>`}
     ${updated && html`<a href=${href(['jobs', job], { tab: 'changes' })} title=${fullTime(updated, job)}>${change}</a>`}
@@ -84,7 +85,7 @@ const describe = (one) => [troubleLine(one, zoneOfJob(one.job)), whyBroken(one)]
 
 /** What is open, for a colleague. */
 function summary(broken, count) {
-  const entry = (one) => `- ${one.job}${one.owner ? ` (${one.owner})` : ''}. ${describe(one)}\n  ${one.silence ? whoHas(one.silence) : 'Nobody has taken it.'}`;
+  const entry = (one) => `- ${one.job}${one.owner ? ` (${one.owner})` : ''}. ${describe(one)}\n  ${one.silence ? whoHas(one.silence) : 'Nobody has acknowledged it.'}`;
   return [
     `${counted(count, 'job is', 'jobs are')} still broken on ${show(Date.now(), 'short')}:`,
     ...broken.map(entry),

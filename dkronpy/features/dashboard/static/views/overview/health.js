@@ -18,7 +18,7 @@ function faultsOf(state) {
   if (!state.issues.length && state.store !== 'ok') faults.push('the store can’t be reached');
   if (!state.issues.length && state.history !== 'ok') faults.push('the history can’t be reached: jobs still run, and the nodes keep their results');
   if (state.members.failed) faults.push(counted(state.members.failed, 'node is down', 'nodes are down'));
-  if (state.lag > 2) faults.push(`scheduling is behind: the oldest fire has been due for ${span(state.lag * 1000)}`);
+  if (state.lag > 2) faults.push(`scheduling is behind: a run has been due for ${span(state.lag * 1000)}`);
   if (state.alarms.length) faults.push(counted(state.alarms.length, 'open alarm', 'open alarms'));
   return faults;
 }

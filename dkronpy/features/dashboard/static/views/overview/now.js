@@ -31,10 +31,10 @@ function Run({ run }) {
 }
 
 export function Upcoming({ state: { upcoming, complete, pause } }) {
-  if (pause.paused) return html`<${Card} title="Next fires"><${Empty}>Scheduling is paused: nothing fires until you resume it.<//><//>`;
+  if (pause.paused) return html`<${Card} title="Next runs"><${Empty}>Scheduling is paused: no scheduled run starts until you resume it.<//><//>`;
   const coming = upcoming.filter((fire) => ms(fire.time) > now.value - 1000);
-  return html`<${Card} title="Next fires" aside="next per job">
-    ${coming.length === 0 ? html`<${Empty}>${complete && !upcoming.length ? 'No scheduled fires.' : 'loading…'}<//>` : html`
+  return html`<${Card} title="Next runs" aside="next per job">
+    ${coming.length === 0 ? html`<${Empty}>${complete && !upcoming.length ? 'No runs are scheduled.' : 'loading…'}<//>` : html`
       <${FireMarks} fires=${coming} />
       <ol class="upcoming">
         ${coming.slice(0, SHOWN).map(({ job, time }) => html`<li key=${job}>

@@ -4,7 +4,7 @@ import { may } from '../../core/access.js';
 import { get } from '../../core/api.js';
 import { connection, overview, useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
-import { boundsOf, limitsOf, period, PERIODS, setPeriod } from '../../core/period.js';
+import { boundsOf, limitsOf, period } from '../../core/period.js';
 import { href } from '../../core/router.js';
 import { lazy } from '../../parts/lazy.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
@@ -36,7 +36,6 @@ export function Overview() {
   const inRows = new Set(shownOf(broken ?? []).map(({ silence }) => silence?.taken && silence.id));
   return html`
     <${Heading} title="Overview">
-      <${PeriodButton} name="weekend" />
       <${PeriodFilter} normal="Last 24 hours" />
       ${state && may('admin') && !state.pause.paused && html`<${Pause} />`}
     <//>
@@ -73,14 +72,9 @@ function brokenOf({ outages }, report, error) {
   return report.broken.map((one) => ({ ...one, ...outages.find(({ job, since }) => job === one.job && since === one.since) }));
 }
 
-function PeriodButton({ name }) {
-  const chosen = period() === name;
-  return html`<button type="button" class="button" aria-pressed=${chosen} onClick=${() => setPeriod(chosen ? '' : name)}>${PERIODS[name]}</button>`;
-}
-
 /** What people don't hear of now. */
 function Silences({ silences }) {
   const active = silences.filter((silence) => silence.active);
   if (!active.length) return null;
-  return html`<${Card} title="Taken and silenced" flush aside=${html`<a href=${href(['notifications'])}>all silences</a>`}><${SilenceList} silences=${active} /><//>`;
+  return html`<${Card} title="Acknowledged and silenced" flush aside=${html`<a href=${href(['notifications'])}>all silences</a>`}><${SilenceList} silences=${active} /><//>`;
 }

@@ -4,6 +4,7 @@ import { useAccess } from '../../core/access.js';
 import { ApiError, get, jobPath } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad } from '../../core/load.js';
+import { byPerson } from '../../core/person.js';
 import { Command, TITLES } from '../../parts/command.js';
 import { changedFields, Difference, differences } from '../../parts/difference.js';
 import { Icon } from '../../parts/icons.js';
@@ -84,7 +85,7 @@ function factsOf(runs) {
     ['Exit code', run.exit_code],
     ['Duration', run.started_at && elapsed(run)],
     ['Node', run.node_name],
-    ['Trigger', [TRIGGERS[run.trigger] ?? run.trigger, run.triggered_by && `by ${run.triggered_by}`, run.trigger_description].filter(Boolean).join(', ')],
+    ['Trigger', [TRIGGERS[run.trigger] ?? run.trigger, byPerson(run.triggered_by).trim(), run.trigger_description].filter(Boolean).join(', ')],
     ['Attempt', runs.some((one) => one.attempt > 1) && run.attempt],
     ...usageOf(run),
     ['Group', run.concurrency_group],

@@ -1,6 +1,7 @@
 // The details of an execution: what it executed, why it started, where it ran and how it ended.
 import { html } from '../../lib.js';
 import { TimeSplit, waitsOf } from '../../charts/time-split.js';
+import { personOf } from '../../core/person.js';
 import { href } from '../../core/router.js';
 import { show, span } from '../../core/time.js';
 import { Command, TITLES } from '../../parts/command.js';
@@ -29,11 +30,11 @@ export function ExecutionDetails({ run, job, changes, zone }) {
     [TITLES[definition?.executor] ?? definition?.executor, definition && definition.executor !== 'external' && html`<${Command} job=${definition} />`],
     ['Changed since', outdated && html`<a href=${href(['jobs', name], { tab: 'changes' })}>${outdated}</a>`],
     ['Started', TRIGGERS[run.trigger] ?? run.trigger],
-    ['Requested', run.triggered_by && `by ${run.triggered_by}${run.triggered_at ? `, ${show(run.triggered_at, 'full', zone)}` : ''}`],
+    ['Requested', run.triggered_by && `by ${personOf(run.triggered_by)}${run.triggered_at ? `, ${show(run.triggered_at, 'full', zone)}` : ''}`],
     ['Reason', run.trigger_description],
     ['Parents', run.parents?.length ? run.parents.map((parent) => html`<a key=${parent.job} href=${href(['jobs', parent.job, 'runs', parent.run_id])}>${parent.job}</a> `) : ''],
     ['Due', run.fire_time && html`${show(run.fire_time, 'full', zone)} <${Why} job=${name} at=${run.fire_time} zone=${zone} />`],
-    ['Stands for', run.count > 1 && `${run.count} fires, up to ${show(run.last_fire_time, 'full', zone)}`],
+    ['Stands for', run.count > 1 && `${run.count} scheduled runs, up to ${show(run.last_fire_time, 'full', zone)}`],
     ['Delay', waitsOf(run).join('; ')],
     ['Duration', run.started_at && elapsed(run)],
     ['Node', run.node_name && html`<a href=${href(['nodes', run.node_name])}>${run.node_name}</a>`],

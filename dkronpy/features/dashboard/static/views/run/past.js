@@ -2,6 +2,7 @@
 import { html } from '../../lib.js';
 import { get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
+import { personOf } from '../../core/person.js';
 import { href } from '../../core/router.js';
 import { ms, relative, show } from '../../core/time.js';
 import { changedFields } from '../../parts/difference.js';
@@ -47,7 +48,7 @@ export function editsBetween(changes, one, other) {
 export function Edits({ edits, job }) {
   const all = href(['jobs', job.name], { tab: 'changes' });
   return edits.length > 0 && html`<ul class="stack-small edits">
-    ${edits.slice(0, EDITS).map(({ at, by, changes }) => html`<li key=${at}>${by || 'Somebody'} changed <a href=${all}>${changedFields(changes)}</a>${' '}
+    ${edits.slice(0, EDITS).map(({ at, by, changes }) => html`<li key=${at}>${personOf(by)} changed <a href=${all}>${changedFields(changes)}</a>${' '}
       <span class="muted nowrap" title=${show(at, 'full', job.timezone)}>${relative(at)}</span></li>`)}
     ${edits.length > EDITS && html`<li><a href=${all}>and ${edits.length - EDITS} more</a></li>`}
   </ul>`;

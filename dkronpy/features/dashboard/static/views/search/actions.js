@@ -20,18 +20,21 @@ import { viewOf } from '../index.js';
 
 // ---- With a job
 
-/** By the word that asks for it: the role that it needs, whether it `fits` the job, and the result. */
+/** By the word that asks for it: the words that `also` do, the role that it needs, whether it `fits` the job, and the result. */
 const WITH_JOB = {
   run: { need: 'run', fits: startsHere, result: ({ name }) => ({ icon: 'play', harmful: true, act: () => runJob(name) }) },
   edit: { need: 'edit', result: ({ name }) => ({ icon: 'pencil', href: href(['edit', name]) }) },
   end: { need: 'run', fits: (job) => job.running > 0 && job.executor !== 'external', result: (job) => ({ icon: 'stop', harmful: true, act: () => endAfterAsking(job) }) },
-  take: { need: 'run', fits: (job) => isTroubled(job) && !job.taken_by, result: ({ name }) => ({ icon: 'person', harmful: true, act: () => take(name) }) },
+  acknowledge: { also: ['ack', 'take'], need: 'run', fits: (job) => isTroubled(job) && !job.taken_by, result: ({ name }) => ({ icon: 'person', harmful: true, act: () => take(name) }) },
   silence: { need: 'run', result: (job) => ({ icon: 'bell-off', harmful: true, act: () => askToSilence({ kind: 'jobs', names: [job.name], troubled: isTroubled(job) }) }) },
   enable: { need: 'edit', fits: (job) => job.disabled, result: (job) => ({ icon: 'power', harmful: true, act: () => turn(job) }) },
   disable: { need: 'edit', fits: (job) => !job.disabled, result: (job) => ({ icon: 'power', harmful: true, act: () => turn(job) }) },
 };
 
 export const VERBS = Object.keys(WITH_JOB);
+
+/** The verb that a word asks for, if any. */
+export const verbOf = (word) => VERBS.find((verb) => verb === word || WITH_JOB[verb].also?.includes(word));
 
 /** The actions of these verbs that the user may do with a job. It only asks the server if the roles leave that open. */
 export async function jobActions(job, verbs, signal) {

@@ -22,7 +22,7 @@ export function Imported({ lines }) {
     <${Card} title=""><div class="stack-small">
       <h2 tabindex="-1" ref=${verdict}>${waiting.length ? 'Created' : 'Created and started'} ${jobsInWords(lines.length)}</h2>
       <p class="row">${lines.map(({ job: { name } }) => html`<a key=${name} href=${href(['jobs', name])}>${name}</a>`)}</p>
-      <p>${waiting.length ? 'They are disabled, so that nothing runs twice. First stop them in cron:' : 'They run here from their next fires on. Cron must no longer run them:'}
+      <p>${waiting.length ? 'They are disabled, so that nothing runs twice. First stop them in cron:' : 'They run here from now on. Cron must no longer run them:'}
         ${' '}put <code>#</code> before these lines, with <code>crontab -e</code> or in their file. Keep all other lines.</p>
       <pre>${lines.filter((line) => !atBoot(line)).map(({ text }) => text).join('\n')}</pre>
       <div class="row">

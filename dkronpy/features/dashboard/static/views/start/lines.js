@@ -43,7 +43,7 @@ function Line({ line, name, chosen, onTick, onName }) {
 }
 
 function NextFires({ line: { fires, description, job } }) {
-  if (!fires.length) return description && 'It never fires.';
+  if (!fires.length) return description && 'It never runs.';
   return fires.map(({ time }, index) => html`${index ? ' · ' : 'Next: '}<span class="nowrap">${show(time, 'short', job.timezone ?? '')}</span>`);
 }
 

@@ -90,5 +90,5 @@ function Effects({ effects, jobs, dependents, complete, to }) {
       return html`<p><span class="pill ${tone}">${word}</span> ${counted(effects[effect], 'run')} of ${links(names)}</p>`;
     })}
     ${dependents.length > 0 && html`<p class="muted">This also affects ${listed(dependents.map(({ name }) => name))}, which ${dependents.length === 1 ? 'runs' : 'run'} after other jobs.</p>`}
-    ${!complete && html`<p class="muted">There are too many fires: these are counted until ${show(to, 'short')}.</p>`}`;
+    ${!complete && html`<p class="muted">There are too many runs: these are counted until ${show(to, 'short')}.</p>`}`;
 }

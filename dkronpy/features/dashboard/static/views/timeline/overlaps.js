@@ -19,7 +19,7 @@ export function OverlapList({ answer: { overlaps, total, on_nodes: onNodes, to, 
   const count = withNodes ? total : total - onNodes;
   const until = `until ${show(to, 'day')}${knownUntil ? `; some may be missing after ${show(knownUntil, 'short')}` : ''}`;
   const shared = !withNodes && onNodes > 0 && html`<a href=${href(['timeline'], { ...route.value.query, by: 'node', page: '' })}>${counted(onNodes, 'overlap')} on nodes</a>`;
-  if (!count) return html`<p class="muted tl-clear"><${Icon} name="check" /><span>${shared ? 'No job overlaps with itself or fills a group' : 'No overlaps are in sight'} ${until}. ${shared}</span></p>`;
+  if (!count) return html`<p class="muted tl-clear"><${Icon} name="check" /><span>${shared ? 'No job overlaps with itself or has to wait for its group' : 'No overlaps are in sight'} ${until}. ${shared}</span></p>`;
   const more = shown.length > AT_FIRST && html`<button type="button" class="link" aria-expanded=${all} onClick=${() => setAll(!all)}>
     ${all ? 'Show fewer' : count > shown.length ? `Show the first ${shown.length}` : 'Show all'}</button>`;
   return html`<${Card} title=${`${counted(count, 'overlap')} ahead`} aside=${html`${until} ${shared} ${more}`} className="tl-overlaps" flush>

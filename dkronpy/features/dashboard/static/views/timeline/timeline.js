@@ -4,11 +4,11 @@ import { get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { now, show } from '../../core/time.js';
-import { counted } from '../../core/words.js';
 import { Choice, TextFilter } from '../../parts/filters.js';
 import { Icon } from '../../parts/icons.js';
-import { Empty, Failure, Heading } from '../../parts/page.js';
+import { Empty, Failure } from '../../parts/page.js';
 import { Pager } from '../../parts/pager.js';
+import { TabbedHeading } from '../../parts/tabbed.js';
 import { AxisLabels, Grid, iso, PeriodButtons, scaleOf, shownPeriod } from './axis.js';
 import { AwayButton, AwayPanel, tonesOf, useAbsence, wishedAbsence } from './away.js';
 import { MovePanel, useMove, wishedMove } from './move.js';
@@ -40,7 +40,7 @@ export function Timeline() {
   const scale = useMemo(() => scaleOf(data ?? axis, width || 1), [data?.from, data?.to, width]);
   const error = rows.error ?? overlaps.error;
   const saved = () => [rows, overlaps].forEach((each) => each.reload());
-  return html`<${Heading} title="Timeline" aside=${html`<p class="muted small">${periodWords(start, end)}</p>`}><${PeriodButtons} /><//>
+  return html`<${TabbedHeading} name="timeline" about=${periodWords(start, end)}><${PeriodButtons} /><//>
     <div class="filters">
       <${TextFilter} name="q" label="Search jobs" className="search" />
       <${Choice} name="by" label="Rows" choices=${[[by ? '' : kind, 'By job'], ...KINDS]} />
@@ -50,7 +50,7 @@ export function Timeline() {
     <div class="stack">
       ${error && html`<${Failure} error=${error} />`}
       ${overlaps.data ? html`<${OverlapList} answer=${overlaps.data} withNodes=${by === 'node'} />` : !error && html`<p class="muted">Looking for overlaps…</p>`}
-      <section class="tl card" aria-label="Runs and fires">
+      <section class="tl card" aria-label="Past and coming runs">
         <div class="tl-axis" aria-hidden="true">${data?.by === 'job' && html`<b>usually</b>`}<div ref=${ruler}>${data && html`<${AxisLabels} scale=${scale} />`}</div></div>
         ${data?.rows.length > 0 && html`<${Rows} data=${data} scale=${scale} overlaps=${overlaps.data?.overlaps ?? []} move=${move.data} absence=${absence.data} />`}
         ${data?.rows.length === 0 && html`<${Empty}>${q || job || node || data.total ? 'Nothing matches.' : by === 'group' ? 'No job is in a concurrency group.' : 'There are no jobs yet.'}<//>`}
@@ -117,14 +117,14 @@ function Rows({ data: { by, rows }, scale, overlaps, move, absence }) {
 
 function Label({ row: { name, note, usual_seconds: usual, places }, by }) {
   const link = by === 'group' ? href(['groups']) : href([`${by}s`, name]);
-  const words = by === 'group' ? counted(places, 'place') : usual && roughly(usual);
+  const words = by === 'group' ? `${places} at a time` : usual && roughly(usual);
   return html`<div class="tl-label" title=${[name, note, usual && `usually ${roughly(usual)}`].filter(Boolean).join('\n')}>
     <a href=${link}>${name}</a>${by === 'node' ? html`<${AwayButton} node=${name} />` : html`<span class="muted small">${words}</span>`}
   </div>`;
 }
 
 function Cut({ row: { known_from: from, known_until: until } }) {
-  const missing = [from && `runs before ${show(from, 'short')}`, until && `fires from ${show(until, 'short')} on`].filter(Boolean);
+  const missing = [from && `runs before ${show(from, 'short')}`, until && `runs from ${show(until, 'short')} on`].filter(Boolean);
   return missing.length > 0 && html`<p class="tl-cut muted small">Too many to show: ${missing.join(' and ')} are missing. Choose a shorter period or fewer jobs.</p>`;
 }
 

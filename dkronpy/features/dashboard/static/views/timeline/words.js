@@ -28,7 +28,7 @@ export function barWords(bar, by) {
   const state = isComing(bar) ? 'Due' : wordOf(bar.state);
   const idle = isComing(bar) || ['missed', 'skipped'].includes(bar.state);
   const took = bar.state === 'running' ? `for ${span(now.peek() - ms(bar.from))}` : `took ${span(ms(bar.to) - ms(bar.from))}`;
-  const length = bar.count > 1 ? [counted(bar.count, idle ? 'fire' : 'run'), usual] : [!idle && !bar.reason && took, !bar.reason && usual];
+  const length = bar.count > 1 ? [counted(bar.count, 'run'), usual] : [!idle && !bar.reason && took, !bar.reason && usual];
   return [
     `${bar.job ?? 'Several jobs'}: ${state}`,
     bar.state === 'running' ? `since ${show(bar.from, 'short')}` : periodWords(bar.from, bar.to),
@@ -40,7 +40,7 @@ export function barWords(bar, by) {
 
 const SELF = {
   allow: 'its runs overlap',
-  forbid: 'fires are skipped',
+  forbid: 'runs are skipped',
   cancel_other: 'runs are ended early',
   replace: 'runs are ended early',
 };
@@ -48,6 +48,6 @@ const SELF = {
 /** What happens in an overlap, after the names of its jobs. */
 export function overlapWords({ kind, where, places, concurrency }) {
   if (kind === 'job') return `is due again before it ends, so ${SELF[concurrency] ?? 'runs wait'}`;
-  if (kind === 'group') return `overfill the group ${where[0]} (${counted(places, 'place')}), so a run waits`;
+  if (kind === 'group') return `overlap, but the group ${where[0]} allows only ${counted(places, 'run')} at a time, so a run waits`;
   return `run on ${listed(where)} at the same time`;
 }
