@@ -71,7 +71,7 @@ def _join_days(descriptor: ExpressionDescriptor, day: str, weekday: str) -> str:
     if {day, weekday} & {"*", "?", "*/1"}:
         return description
     weekdays = descriptor.get_day_of_week_description()
-    link = "but only" if day.startswith("*") or weekday.startswith("*") else "or"
+    link = "but only" if day[0] in "*?" or weekday[0] in "*?" else "or"
     return description.replace(weekdays, re.sub(r"^, (or |only )?", f", {link} ", weekdays))
 
 

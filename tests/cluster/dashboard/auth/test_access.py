@@ -60,6 +60,9 @@ class Guarded:
         shown = "return [...document.querySelectorAll(arguments[0])].map((one) => one.innerText.trim())"
         return set(self.browser.script(shown, ":is(.heading, .tab-head) > .row > *"))
 
+    def menu(self) -> list[str]:
+        return self.browser.script("return [...document.querySelectorAll('.nav a')].map((one) => one.innerText.trim())")
+
 
 @pytest.fixture
 def guarded(dashboard: Dashboard, make_agent: Callable[..., Agent], tmp_path: Path) -> Generator[Guarded]:

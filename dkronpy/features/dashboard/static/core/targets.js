@@ -20,7 +20,7 @@ export function targetWords(tags) {
   if (count === 0) return 'no node, because a tag has the count 0';
   const node = all.find(({ key }) => key === 'node');
   const region = all.find(({ key }) => key === 'region');
-  const server = all.find(({ key, value }) => key === 'dkron_server' && value === 'true');
+  const server = all.find(({ key, value }) => ['server', 'dkron_server'].includes(key) && value === 'true');
   const others = all.filter((tag) => ![node, region, server].includes(tag)).map(({ key, value }) => `${key}=${value}`);
   const noun = server ? 'server' : 'node';
   const some = count === Infinity ? `every ${noun}` : count === 1 ? `any one ${noun}` : `any ${count} ${noun}s`;
