@@ -6494,12 +6494,14 @@ components:
     ShellOptions:
       type: object
       description: Runs a command on the node.
-      required: [command]
       properties:
         command: {type: string, x-type: text, description: 'Split into words as in a shell, and run directly. A list has the words themselves.'}
+        script: {type: string, x-type: text, description: 'The text of a script, instead of a command. It runs by its #! line, or else by
+            /bin/sh.'}
         shell: {type: string, x-type: boolean, description: 'Runs the command by /bin/sh -c. Only then do pipes, >, &&, ;, $HOME, * and
             several lines work.'}
         env: {type: string, x-type: map, description: Environment variables.}
+        env_file: {type: string, x-type: text, description: 'A file on the node with NAME=VALUE lines, which is read at each start.'}
         cwd: {type: string, x-type: text, description: The working directory.}
         su: {type: string, x-type: text, description: 'The user or user:group to run as. The agent must be allowed to change users.'}
         payload: {type: string, x-type: text, description: 'Standard input, in base64.'}

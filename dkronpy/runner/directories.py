@@ -11,8 +11,9 @@ import os
 import re
 import shutil
 import stat
-from collections.abc import Collection, Generator
+from collections.abc import Callable, Collection, Generator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote
@@ -97,24 +98,61 @@ def read_return_data(directory: Path) -> tuple[str, str]:
 
     Returns (compact JSON, ""), or ("", the problem), or ("", "") if there is neither file."""
     for name in ("return_data.json", "return_data.yaml"):
-        try:
-            text = _read_regular_file(directory, name)
-            if text is None:
-                continue
-            value = msgspec.json.decode(text) if name.endswith(".json") else _parse_yaml(decode_text(text))
-            encoded = msgspec.json.encode(value)
-        except OSError as error:
-            return "", f"{name} can't be read: {error.strerror}"
-        except Exception as error:  # noqa: BLE001 -- whatever is wrong with a job's file, the runner continues
-            return "", f"{name} is not kept: {' '.join(str(error).split())}"
-        if len(encoded) > MAX_RETURN_DATA_BYTES:
-            return "", f"{name} is not kept: as JSON it is larger than {MAX_RETURN_DATA_BYTES} bytes"
-        return encoded.decode(), ""
+        parse = msgspec.json.decode if name.endswith(".json") else _parse_yaml
+        if any(result := _read_data(name, partial(_read_in_directory, directory, name), parse)):
+            return result
     return "", ""
 
 
-def _parse_yaml(text: str) -> object:
+def read_result_file(path: Path) -> tuple[str, str]:
+    """Like `read_return_data`, for `$RETURN_DATA_FILE`. An empty file is no result."""
+
+    def read() -> bytes | None:
+        if not path.lstat().st_size:
+            return None
+        with as_owner(str(path)):
+            content = _read_regular_file(path)
+        return content if content.strip() else None
+
+    return _read_data("RETURN_DATA_FILE", read, _parse_result)
+
+
+def _read_data(name: str, read: Callable[[], bytes | None], parse: Callable[[bytes], object]) -> tuple[str, str]:
+    try:
+        content = read()
+        encoded = b"" if content is None else msgspec.json.encode(parse(content))
+    except FileNotFoundError:
+        return "", ""
+    except OSError as error:
+        return "", f"{name} can't be read: {error.strerror}"
+    except Exception as error:  # noqa: BLE001 -- whatever is wrong with a job's file, the runner continues
+        return "", f"{name} is not kept: {' '.join(str(error).split())}"
+    if len(encoded) > MAX_RETURN_DATA_BYTES:
+        return "", f"{name} is not kept: as JSON it is larger than {MAX_RETURN_DATA_BYTES} bytes"
+    return encoded.decode(), ""
+
+
+def _parse_result(content: bytes) -> object:
+    """Parse JSON, or KEY=VALUE lines. Their values are taken as they are, because programs write them unquoted."""
+    text = decode_text(content)
+    try:
+        return msgspec.json.decode(text)
+    except msgspec.DecodeError:
+        if text.lstrip().startswith(("{", "[")):
+            raise
+    values: dict[str, str] = {}
+    for number, line in enumerate(text.split("\n"), 1):
+        key, equals, value = line.partition("=")
+        if equals and key.strip():
+            values[key.strip()] = value
+        elif line.strip():
+            raise ValueError(f"line {number} is not KEY=VALUE: write such lines, or JSON")
+    return values
+
+
+def _parse_yaml(content: bytes) -> object:
     """Parse YAML with PyYAML's rules, in which `yes` is true. Jobs written for the scheduler dsari rely on them."""
+    text = decode_text(content)
     parse_single_document(text)  # rejects what is nested or repeated too much for PyYAML
     try:
         return yaml.load(text, _YAML_LOADER)
@@ -122,14 +160,15 @@ def _parse_yaml(text: str) -> object:
         raise ValueError(f"a value does not fit its type ({error}): put it in quotes, without a tag") from error
 
 
-def _read_regular_file(directory: Path, name: str) -> bytes | None:
-    """Return the content of a regular file, or None if it doesn't exist. Never blocks on a pipe and never follows a
-    link, whatever the job has put there. Raises OSError, ValueError."""
-    try:
-        with _open_as_owner(directory) as directory_fd:
-            descriptor = os.open(name, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=directory_fd)
-    except FileNotFoundError:
-        return None
+def _read_in_directory(directory: Path, name: str) -> bytes:
+    with _open_as_owner(directory) as directory_fd:
+        return _read_regular_file(name, directory_fd)
+
+
+def _read_regular_file(path: Path | str, directory_fd: int | None = None) -> bytes:
+    """Return the content of a regular file. Never blocks on a pipe and never follows a link, whatever the job has put
+    there. Raises OSError, ValueError."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=directory_fd)
     try:
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             raise ValueError("it is not a regular file")

@@ -27,12 +27,13 @@ from dkronpy.runner.http import HttpJobClient, HttpOutcome
 from dkronpy.runner.journal import MAX_ERROR_CHARS, RESERVED_BYTES_PER_EXECUTION, JournalRecord, Spawned, Stopping
 from dkronpy.runner.local_execution import LocalExecution, StartQueue
 from dkronpy.runner.protocol import ALREADY_STARTED_REASON, UNWRITABLE_REASON, EventHandler
+from dkronpy.runner.run_files import RunFiles
 from dkronpy.runner.secret_values import KEY_VARIABLE, SecretMask, encrypt_secrets, fill_in_secrets
 from dkronpy.runner.shell import Launcher, build_executor_command
 from dkronpy.runner.spool import MAX_INLINE_BYTES, Spool, format_note, spool_name
 from dkronpy.runner.supervisor import ExecutionListener, ProcessSupervisor
 from dkronpy.runner.system.process import read_boot_id
-from dkronpy.runner.system.users import JobUser, look_up_user, needs_user_lookup
+from dkronpy.runner.system.users import JobUser, needs_user_lookup
 from dkronpy.runner.takeover import RunnerTakeover, find_unacknowledged
 
 log = logging.getLogger(__name__)
@@ -60,7 +61,9 @@ class ExecutionManager(ExecutionListener):
         self._boot_id = read_boot_id()
         self._directories = RunDirectories(spool.path.parent)
         death_cause = read_cause(spool.path, delete=True)
-        self.supervisor = ProcessSupervisor(self, Launcher(env, self._directories), spool.id, death_cause)
+        self._files = RunFiles(spool)
+        self._launcher = Launcher(env, self._directories, self._files)
+        self.supervisor = ProcessSupervisor(self, self._launcher, spool.id, death_cause)
         self._queue = StartQueue(self._start, self.supervisor.reap, self.supervisor.poll)
         self._http = HttpJobClient()
         for records in takeover.earlier_runners.values():
@@ -205,6 +208,10 @@ class ExecutionManager(ExecutionListener):
         self._with_new_output.discard(execution)
         inline = len(output.inline_data) == output.size
         data, problem = self._close_directory(execution) if execution.accepted.directory else ("", "")
+        has_files = self._files.exist(execution.id)
+        result = self._files.read_result(execution.id) if has_files else ("", "")
+        if any(result):
+            data, problem = result
         if output.mask is not None:
             data = output.mask.mask_json(data)
             problem = output.mask.mask_text(problem)
@@ -226,10 +233,13 @@ class ExecutionManager(ExecutionListener):
             marks=output.encode_line_times(),
             unable=node_fault,
         )
-        # The next runner can read return data from its file again, but couldn't mask the secrets in it.
-        masked_data = data if output.mask is not None else ""
-        execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=b"", data=masked_data))
+        # The next runner can read return data from the run's directory again, but couldn't mask the secrets in it.
+        kept_data = data if output.mask is not None or any(result) else ""
+        execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=b"", data=kept_data))
         self._record(execution.finished)
+        if has_files:
+            self.flush_journal()  # or a crash would lose the result with its file
+            self._files.remove(execution.id)
         self._emit(execution.ended)
 
     def _close_directory(self, execution: LocalExecution) -> tuple[str, str]:
@@ -293,21 +303,21 @@ class ExecutionManager(ExecutionListener):
             self.on_finished(execution, ExecutionState.FAILED, error=str(config))
         elif not isinstance(config, ShellConfig):
             self._start_http_request(execution, config)
-        elif needs_user_lookup(config) and execution.user_lookup is None:
+        elif (needs_user_lookup(config) or config.env_file) and execution.user_lookup is None:
             execution.pending_start = unstarted
-            self._look_up_user(execution, config)
+            self._prepare(execution, config, dispatch)
         else:
             self.supervisor.start(execution, config, dispatch)
 
-    def _look_up_user(self, execution: LocalExecution, config: ShellConfig) -> None:
-        """Look up the job's user in the background, so that other jobs can start. Then queue the execution again."""
+    def _prepare(self, execution: LocalExecution, config: ShellConfig, dispatch: Dispatch) -> None:
+        """Prepare the start in the background, so that other jobs can start. Then queue the execution again."""
 
         def done(task: asyncio.Task[JobUser]) -> None:
             if not task.cancelled():  # `close` cancels it
                 task.exception()  # the start reports it, unless the execution was killed
                 self._queue.add([execution])
 
-        execution.user_lookup = self._loop.create_task(look_up_user(config))
+        execution.user_lookup = self._loop.create_task(self._launcher.prepare(config, dispatch))
         execution.user_lookup.add_done_callback(done)
 
     def _start_http_request(self, execution: LocalExecution, config: HttpConfig) -> None:
@@ -363,6 +373,8 @@ class ExecutionManager(ExecutionListener):
             self._spool.resume_output(name).remove()
         for name, replayed in pending.items():
             self._executions[name] = LocalExecution.resume(replayed, self._spool.resume_output(name))
+        unfinished = {name for name, execution in self._executions.items() if execution.finished is None}
+        self._files.remove_all_except(unfinished | self._in_earlier_runners.keys())
         for execution in self._executions.values():
             if execution.accepted.output_file and execution.finished is None:
                 execution.output.copy_to(self._directories.execution_path(execution.key))
@@ -370,7 +382,7 @@ class ExecutionManager(ExecutionListener):
                 ended = execution.finished.ended
                 inline = len(execution.output.inline_data) == ended.size <= MAX_INLINE_BYTES
                 execution.ended = replace(ended, tail=execution.output.inline_data) if inline else ended
-                if execution.accepted.directory and not execution.accepted.secrets:
+                if execution.accepted.directory and not (execution.accepted.secrets or ended.data):
                     data, _ = read_return_data(self._directories.execution_path(execution.key))
                     execution.ended = replace(execution.ended, data=data)
                 execution.output.close()

@@ -114,7 +114,8 @@ class Exited(msgspec.Struct, frozen=True, tag="exited", array_like=True):
 
 class Finished(msgspec.Struct, frozen=True, tag="finished", array_like=True):
     """The execution ended. `ended` lacks the output and the data that the job returned, which have files of their own.
-    If the execution had secrets, `ended` does hold the returned data, masked, because the file isn't masked."""
+    If the execution had secrets, `ended` does hold the returned data, masked, because the file isn't masked.
+    It also holds the data of `$RETURN_DATA_FILE`, which is deleted at once."""
 
     id: str
     ended: ExecutionEnded

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import logging
 import marshal
 import os
 import re
@@ -19,7 +20,7 @@ import msgspec
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.options.executors import HostedConfig
-from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig
 from dkronpy.core.values.times import format_epoch_seconds
 from dkronpy.runner import command
 from dkronpy.runner.child import PACKAGE_ROOT, module_command
@@ -27,13 +28,17 @@ from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.crash_report import describe_exception
 from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.protocol import RunnerError
+from dkronpy.runner.run_files import RunFiles
 from dkronpy.runner.secret_values import KEY_VARIABLE
 from dkronpy.runner.spool import SpoolOutput
 from dkronpy.runner.system import process
+from dkronpy.runner.system.env_file import read_env_file
 from dkronpy.runner.system.libc import create_memory_file
 from dkronpy.runner.system.mounts import Mounts, touches_drive
 from dkronpy.runner.system.process import SpawnedChild, UnixAccount
-from dkronpy.runner.system.users import JobUser
+from dkronpy.runner.system.users import JobUser, look_up_user, needs_user_lookup
+
+log = logging.getLogger(__name__)
 
 # ---- The arguments and environment variables of a job's process.
 
@@ -87,20 +92,42 @@ def strip_own_settings(environment: Mapping[str, str]) -> dict[str, str]:
 class Launcher:
     """Starts commands. `base` is the environment that all jobs on this node inherit."""
 
-    def __init__(self, base: Mapping[str, str], directories: RunDirectories) -> None:
+    def __init__(self, base: Mapping[str, str], directories: RunDirectories, files: RunFiles) -> None:
         """Raises: OSError."""
         self._base_env = base
         self._directories = directories
+        self._files = files
         self._mounts = Mounts()
+
+    async def prepare(self, config: ShellConfig, dispatch: Dispatch) -> JobUser:
+        """Look up the job's user and read its `env_file`, which may both hang. Raises NotStartedError."""
+        login = await look_up_user(config) if needs_user_lookup(config) else JobUser()
+        if not config.env_file:
+            return login
+        inherited = {**self._inherited_env(config), **login.variables, **dispatch.chain_env}
+        inherited |= merge_job_variables(config, dispatch)
+        return login._replace(file_variables=await read_env_file(config, login.account, inherited))
+
+    def _inherited_env(self, config: ShellConfig) -> Mapping[str, str]:
+        return {"PATH": self._base_env.get("PATH") or "/usr/bin:/bin"} if config.clean_env else self._base_env
 
     def launch(
         self, config: ShellConfig, dispatch: Dispatch, login: JobUser, mark: str, output: SpoolOutput
     ) -> SpawnedChild:
         """Start the command, with `mark` in its environment to identify its processes. Raises NotStartedError."""
-        base = {"PATH": self._base_env.get("PATH") or "/usr/bin:/bin"} if config.clean_env else self._base_env
+        drives = self._mounts.network_drives()
+        env = {**self._inherited_env(config), **login.variables}
+        if dispatch.executor == SHELL_DESCRIPTION.name:
+            paths, script_path = self._create_files(config, dispatch, login.account, drives)
+            env |= paths | dispatch.chain_env
+            env.setdefault("PYTHONUNBUFFERED", "1")  # or a signal would end Python with its last prints in a buffer
+            if script_path:
+                config = msgspec.structs.replace(config, argv=(*config.argv, script_path))
+        if login.file_variables:
+            config = msgspec.structs.replace(config, env={**login.file_variables, **config.env})
         variables = merge_job_variables(config, dispatch)
         start_time = format_epoch_seconds(time.time_ns())
-        env = {**base, **login.variables, "PWD": config.cwd or "/", "START_TIME": start_time, **variables}
+        env |= {"PWD": config.cwd or "/", "START_TIME": start_time, **variables}
         cwd = config.cwd
         preferred = ""
         if config.run_dir:
@@ -112,16 +139,36 @@ class Launcher:
             env["PWD"] = cwd
         env[process.MARK_VARIABLE] = mark
         start = _SpawnRequest(build_argv(config, dispatch), env, cwd, preferred, config.payload, login.account)
-        may_hang = _may_hang(start, self._mounts.network_drives())
-        if login.account is None or not os.geteuid():
+        try:
+            return self._spawn(start, config, may_hang=_may_hang(start, drives))
+        except NotStartedError as error:
+            if config.script is None or error.exit_code != 127:
+                raise
+            problem = f"its interpreter {config.argv[0][:100]!r} was not found on this node"
+            raise NotStartedError(f"script: {problem}: install it, or write its path in the #! line", 127) from error
+
+    def _create_files(
+        self, config: ShellConfig, dispatch: Dispatch, account: UnixAccount | None, drives: Set[str]
+    ) -> tuple[dict[str, str], str]:
+        """Like `RunFiles.create`, but a command runs without files too: few use them. Raises NotStartedError."""
+        try:
+            return self._files.create(dispatch, config.script, account, drives)
+        except OSError as error:
+            if config.script is not None:
+                raise NotStartedError(f"script: can't be written to a file: {error.strerror}") from error
+            log.warning("a run of %s gets no RETURN_DATA_FILE or PARENTS_FILE: %s", dispatch.job, error)
+            return {}, ""
+
+    def _spawn(self, start: _SpawnRequest, config: ShellConfig, *, may_hang: bool) -> SpawnedChild:
+        if start.account is None or not os.geteuid():
             return _spawn_via_script(start, self._base_env, None) if may_hang else _spawn_directly(start)
         # A runner that isn't root may lack access to the user's files, so the child finds its directory and program.
         try:
             if not config.cwd:  # except for the run's directory, which the user can't reach by its path
-                command.change_directory(cwd, "", env)
+                command.change_directory(start.cwd, "", start.env)
                 start = start._replace(cwd="")
             if may_hang:
-                return _spawn_via_script(start._replace(account=None), self._base_env, login.account)
+                return _spawn_via_script(start._replace(account=None), self._base_env, start.account)
             return _spawn_as_user(start)
         finally:
             os.chdir("/")

@@ -53,6 +53,7 @@ def sync_directory(path: Path) -> None:
 #     runner.log   the runners' log
 #     runner.died  why the last runner died, until the next one has started
 #     out/<execution>/<offset>   an execution's output, starting at this byte
+#     files/       the scripts and results of running executions, see `run_files.py`
 #
 # Each runner also has a slot, see `dkronpy.runner.slots`.
 #

@@ -87,7 +87,7 @@ def _group_id(name: str) -> int | None:
 
 def _why_command_forbidden(dispatch: Dispatch, config: ShellConfig, limits: NodeLimits) -> str:
     argv = build_argv(config, dispatch)
-    if reason := limits.command_refusal(argv):
+    if reason := limits.option_refusal(dispatch.config) or limits.command_refusal(argv):
         return reason
     variables = list(_variables(dispatch, config))
     entries = limits.entries_for(argv)

@@ -1,11 +1,24 @@
-"""The options of executors that nodes up to 0.2.0 don't know. Such a node would run the job without them."""
+"""The options of executors that older nodes don't know. Such a node would run the job without them."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final
 
 from dkronpy.core.options.options import GO_TRUE_WORDS
+from dkronpy.core.options.script import runs_script
 from dkronpy.core.values.environment import is_url_with_secrets
+
+RELEASES_WITHOUT_SCRIPTS: Final = frozenset({"0.1.0", "0.2.0", "0.3.0"})
+
+
+def find_script_option(executor: str, config: Mapping[str, str]) -> str:
+    """Return `script` or `env_file`, which nodes up to 0.3.0 don't know, if the job uses one. Otherwise return ""."""
+    if executor != "shell":
+        return ""
+    if runs_script(config):
+        return "script"
+    return "env_file" if config.get("env_file") else ""
 
 
 def find_newer_option(executor: str, config: Mapping[str, str]) -> str:

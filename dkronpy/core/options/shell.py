@@ -23,6 +23,7 @@ from dkronpy.core.options.options import (
     parse_boolean,
     reject_nul,
 )
+from dkronpy.core.options.script import Script, parse_script, runs_script
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.units import SECOND, DurationNs, parse_bytes, parse_duration
 
@@ -138,16 +139,27 @@ class ShellConfig(msgspec.Struct, frozen=True, gc=False):
     """Whether the job gets the variables of a Jenkins build."""
     kill_on_shutdown: bool = False
     """Whether the run is killed when its node's agent is stopped."""
+    script: Script | None = None
+    """With a script, `argv` is its interpreter."""
+    env_file: str = ""
 
 
 def parse_shell(config: Mapping[str, str]) -> ShellConfig:
     """Parse an `executor_config`. Raises ExecutorConfigError with every problem found."""
     reader = OptionReader("executor_config", config)
-    reader.require("command", "write the command to run")
     through_shell = reader.read("shell", parse_boolean, False)
     user, group = reader.read("su", _parse_account, ("", ""))
-    argv = reader.read("command", _wrap_in_shell if through_shell else _split_command, ())
-    parsed = ShellConfig(argv, user, group, **reader.read_given(_SHELL_OPTIONS))
+    script = None
+    if runs_script(config):
+        script = reader.read("script", parse_script, None)
+        argv = script.interpreter if script else ()
+    else:
+        reader.require("command", "write the command to run, or a script")
+        argv = reader.read("command", _wrap_in_shell if through_shell else _split_command, ())
+    parsed = ShellConfig(argv, user, group, script=script, **reader.read_given(_SHELL_OPTIONS))
+    if parsed.env_file and parsed.env_file[0] != "/" and (not parsed.cwd or parsed.env_file[0] in "~$"):
+        fix = "write its whole path on the node, such as /etc/app.env, or one relative to cwd"
+        reader.add_problem("env_file", f"is not an absolute path: {fix}")
     if (exit_codes := reader.read("exit_codes", str, NAGIOS)) != NAGIOS:
         fix = f"write {NAGIOS}, or leave it empty: 0 is a success, anything else a failure"
         reader.add_problem("exit_codes", f"{exit_codes[:80]!r} is not known: {fix}")
@@ -161,7 +173,8 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
 
 def _validate_argument(text: str) -> str:
     if len(reject_nul(text).encode(errors="surrogatepass")) > _MAX_ARG_BYTES:
-        raise ValueError(f"is longer than {_MAX_ARG_BYTES} bytes, the most that Linux accepts: put it into a script")
+        fix = "put it into a script on the node"
+        raise ValueError(f"is longer than {_MAX_ARG_BYTES} bytes, the most that Linux accepts: {fix}")
     return text
 
 
@@ -196,6 +209,7 @@ def _decode_base64(text: str) -> bytes:
 _FLAGS: Final = ("clean_env", "run_dir", "output_file", "append_run", "jenkins_env", "kill_on_shutdown")
 _SHELL_OPTIONS: Final[dict[str, tuple[str, Callable[[str], Any]]]] = {
     "env": ("env", parse_environment),
+    "env_file": ("env_file", reject_nul),
     "cwd": ("cwd", reject_nul),
     "payload": ("payload", _decode_base64),
     "timeout": ("timeout", parse_duration),
@@ -212,7 +226,10 @@ SHELL_DESCRIPTION: Final = PluginDescription(
         PluginOption(
             "command",
             description="Split into words as in a shell, and run directly. A list has the words themselves.",
-            required=True,
+        ),
+        PluginOption(
+            "script",
+            description="The text of a script, instead of a command. It runs by its #! line, or else by /bin/sh.",
         ),
         PluginOption(
             "shell",
@@ -220,6 +237,7 @@ SHELL_DESCRIPTION: Final = PluginDescription(
             "Runs the command by /bin/sh -c. Only then do pipes, >, &&, ;, $HOME, * and several lines work.",
         ),
         PluginOption("env", OptionType.MAP, "Environment variables."),
+        PluginOption("env_file", description="A file on the node with NAME=VALUE lines, which is read at each start."),
         PluginOption("cwd", description="The working directory."),
         PluginOption("su", description="The user or user:group to run as. The agent must be allowed to change users."),
         PluginOption("payload", description="Standard input, in base64."),

@@ -27,6 +27,8 @@ class JobUser(NamedTuple):
 
     account: UnixAccount | None = None
     variables: Mapping[str, str] = {}
+    file_variables: Mapping[str, str] = {}
+    """The variables of the job's `env_file`, as this user has read them."""
 
 
 def needs_user_lookup(config: ShellConfig) -> bool:

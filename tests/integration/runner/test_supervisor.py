@@ -15,8 +15,9 @@ from dkronpy.core.options.shell import ShellConfig
 from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.journal import Accepted
 from dkronpy.runner.local_execution import LocalExecution
+from dkronpy.runner.run_files import RunFiles
 from dkronpy.runner.shell import Launcher
-from dkronpy.runner.spool import SpoolOutput
+from dkronpy.runner.spool import Spool, SpoolOutput
 from dkronpy.runner.supervisor import ProcessSupervisor
 from dkronpy.runner.system import process
 from tests.integration.runner.conftest import alive
@@ -46,7 +47,9 @@ class Listener:
 @pytest.fixture
 async def supervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ProcessSupervisor:
     monkeypatch.setattr(process, "become_subreaper", lambda: None)
-    return ProcessSupervisor(Listener(), Launcher({}, RunDirectories(tmp_path)), "spool")
+    return ProcessSupervisor(
+        Listener(), Launcher({}, RunDirectories(tmp_path), RunFiles(Spool(tmp_path / "spool"))), "spool"
+    )
 
 
 def ended(supervisor: ProcessSupervisor, spool: Path, timeout: int = 0) -> LocalExecution:

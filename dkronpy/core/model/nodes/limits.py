@@ -15,6 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.options.later_options import find_script_option
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.shell import SHELL_ARGV, SHELL_DESCRIPTION, parse_shell
 
@@ -109,7 +110,7 @@ class NodeLimits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def checked_options(self) -> Sequence[str]:
         """The options of a job that `refusal` reads."""
         options = () if self.users is None else ("su",)
-        return options if self.commands is None else (*options, *_COMMAND_OPTIONS)
+        return options if self.commands is None else (*options, *_COMMAND_OPTIONS, "script", "env_file")
 
     def refusal(self, executor: str, config: Mapping[str, str]) -> str:
         """Return why the node would refuse every run of a job. This leaves out what only the node can check: numeric
@@ -136,6 +137,11 @@ class NodeLimits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def command_refusal(self, argv: Sequence[str]) -> str:
         return "" if self.commands is None or self.entries_for(argv) else "allow-commands does not have this command"
 
+    def option_refusal(self, config: Mapping[str, str]) -> str:
+        """Return why an option of a `shell` job is forbidden. No entry can vouch for a script or a file's variables."""
+        option = "" if self.commands is None else find_script_option(SHELL_DESCRIPTION.name, config)
+        return f"allow-commands does not let jobs have the option {option}" if option else ""
+
     def entries_for(self, argv: Sequence[str]) -> list[AllowedCommand]:
         """Return the entries of `allow-commands` that allow this command."""
         return [entry for entry in map(parse_allowed_command, self.commands or ()) if entry.allows(argv)]
@@ -151,6 +157,8 @@ class NodeLimits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def _line_refusal(self, config: Mapping[str, str]) -> str:
         if self.commands is None:
             return ""
+        if reason := self.option_refusal(config):
+            return reason
         try:
             parsed = parse_shell({option: config[option] for option in _COMMAND_OPTIONS if option in config})
         except ExecutorConfigError:

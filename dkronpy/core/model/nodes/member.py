@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.options.later_options import RELEASES_WITHOUT_SCRIPTS, find_script_option
 
 EXECUTORS_TAG: Final = "dkron_executors"
 """The tag that lists a node's executors, separated by commas, except the ones that every node has. A leading `-` marks
@@ -57,13 +58,24 @@ class Member(msgspec.Struct, frozen=True, gc=False):
         """The executors that the node can run now, except the ones that every node has."""
         return [name for name in self._announced_executors if name[:1] != "-"]
 
+    @property
+    def predates_scripts(self) -> bool:
+        return self.tags.get("dkron_version") in RELEASES_WITHOUT_SCRIPTS
+
+    @property
+    def may_refuse(self) -> bool:
+        """Whether there are jobs for which `refusal` has a reason."""
+        return self.limits is not None or self.predates_scripts
+
     def can_run(self, executor: str) -> bool:
         if self.limits is not None and self.limits.executor_refusal(executor):
             return False
         return executor in BUILT_IN_EXECUTORS or executor in self.executors
 
     def refusal(self, executor: str, config: Mapping[str, str]) -> str:
-        """Return why the node's limits forbid a job with this executor and these options; "" if they don't."""
+        """Return why the node's release or limits rule out a job with this executor and these options, or ""."""
+        if self.predates_scripts and (option := find_script_option(executor, config)):
+            return f"release {self.tags['dkron_version']} needs an upgrade for the option {option}"
         return "" if self.limits is None else self.limits.refusal(executor, config)
 
     def has_lost_executor(self, executor: str) -> bool:

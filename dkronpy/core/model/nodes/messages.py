@@ -41,6 +41,11 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
     """Whether processors or the history need the whole output."""
     secrets: dict[str, str] = {}
     """Secret values by name. A secret that `config` and `overrides` don't name is only masked in the output."""
+    chain_env: dict[str, str] = {}
+    """The variables that describe the chain and the parents' runs. They precede `env`, but are not part of it, because
+    nodes that limit commands would refuse the execution. Nodes up to 0.3.0 ignore them."""
+    parents: bytes = b""
+    """The content of `$PARENTS_FILE`, if parents have started the run."""
 
     @property
     def key(self) -> ExecutionKey:
@@ -199,6 +204,8 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """Whether the node knows the executor options that were added after 0.2.0 (`core/options/later_options.py`)."""
     limits: NodeLimits = NO_LIMITS
     """The node's limits. It ends the session when they change. Nodes up to 0.2.0 don't send them."""
+    knows_scripts: bool = False
+    """Whether the node knows the options `script` and `env_file`. Up to 0.3.0 it doesn't."""
 
 
 class DispatchRejected(msgspec.Struct, frozen=True, tag="refused", array_like=True):

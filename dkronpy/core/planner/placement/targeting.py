@@ -13,6 +13,7 @@ from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.nodes.member import Member, MemberStatus, has_zero_count, split_tag_count, strip_tag_count
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Trigger
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.options.later_options import find_script_option
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 
 # ---- Picks the nodes for a run: those that have the job's tags, can run its executor, and whose limits allow it.
@@ -39,7 +40,7 @@ def capable_members(job: Job, members: Iterable[Member]) -> Iterable[Member]:
     """Return the members that can run the job's executor, and whose limits allow the job."""
     if job.executor not in UNIVERSAL_EXECUTORS:
         members = [node for node in members if node.can_run(job.executor)]
-    return [node for node in members if node.limits is None or not node.refusal(job.executor, job.executor_config)]
+    return [node for node in members if not node.refusal(job.executor, job.executor_config)]
 
 
 def _with_tags(tags: Mapping[str, str], members: Iterable[Member]) -> Iterable[Member]:
@@ -63,7 +64,7 @@ class MatchingNodes:
     limit: int
     """The number of nodes that the tags ask for."""
     refusing: Sequence[tuple[str, str]] = ()
-    """The nodes whose limits forbid the job, as (name, reason). They are in no other list."""
+    """The nodes whose limits or release rule out the job, as (name, reason). They are in no other list."""
 
     @cached_property
     def absent_labels(self) -> Sequence[str]:
@@ -97,7 +98,7 @@ class CandidateNodes:
         self._drained = frozenset(drained)
         self._reachable = frozenset(reachable)
         self._names = frozenset(member.name for member in members)
-        self._limited = [member for member in members if member.limits is not None]
+        self._limited = [member for member in members if member.may_refuse]
         self._options = sorted({option for node in members if node.limits for option in node.limits.checked_options})
         self._cache: dict[tuple[object, ...], MatchingNodes] = {}
 
@@ -113,7 +114,8 @@ class CandidateNodes:
         """Return the nodes for a job. Raises ValueError for an invalid count in its tags."""
         key: tuple[object, ...] = tuple(job.tags.items())
         if self._limited:
-            key += (job.executor, *map(job.executor_config.get, self._options))
+            config = job.executor_config
+            key += (job.executor, find_script_option(job.executor, config), *map(config.get, self._options))
         elif job.executor not in UNIVERSAL_EXECUTORS:
             key += (job.executor,)
         matches = self._cache.get(key)

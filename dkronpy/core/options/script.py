@@ -1,0 +1,74 @@
+"""Parses the option `script` of the executor `shell`: a program's text, which is stored with the job.
+
+The node starts the interpreter itself instead of executing the file, which a `noexec` mount would forbid."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from dkronpy.core.options.options import FieldProblem, reject_nul
+
+MAX_SCRIPT_BYTES: Final = 64_000
+"""Half of a job's largest size, which leaves room for escapes and for the other fields."""
+_SHEBANG_PATTERN: Final = re.compile(r"\ufeff?\s*#!(.*)")
+_ENV_PATTERN: Final = re.compile(r"((?:/usr)?/bin/env)(?:\s+|$)(?:-S\s*|--split-string[= ])?(.*)")
+_ENV_SYNTAX_PATTERN: Final = re.compile(r"^-|^\w+=|[$\\]")
+_PYTHON_PATTERN: Final = re.compile(r"\b(?:python[\d.]*|uv|pipx)(?:\s|$)")
+
+
+class Script(NamedTuple):
+    """A script with Unix line ends. `interpreter` is the command that gets the path of its file."""
+
+    content: bytes
+    interpreter: tuple[str, ...]
+
+    @property
+    def file_name(self) -> str:
+        # Without the suffix, `uv run` would execute the file, and so start itself over and over.
+        return "job-script.py" if _PYTHON_PATTERN.search(" ".join(self.interpreter)) else "job-script"
+
+
+def runs_script(config: Mapping[str, str]) -> bool:
+    """Whether a `shell` job runs its script. A command wins, because releases up to 0.3.0 ignored `script`."""
+    return bool(config.get("script")) and not config.get("command", "").strip()
+
+
+def parse_script(text: str) -> Script:
+    """Raises ValueError."""
+    text = reject_nul(text).removeprefix("\ufeff").replace("\r\n" if "\n" in text else "\r", "\n")
+    if not text.strip():
+        raise ValueError("is empty: write the script's text")
+    content = text.encode()
+    if len(content) > MAX_SCRIPT_BYTES:
+        fix = "install it on the nodes, and name it in command"
+        raise ValueError(f"has {len(content)} bytes, but at most {MAX_SCRIPT_BYTES} are allowed: {fix}")
+    shebang = _SHEBANG_PATTERN.match(text)
+    return Script(content, _parse_interpreter(shebang[1].strip()) if shebang else ("/bin/sh",))
+
+
+def _parse_interpreter(line: str) -> tuple[str, ...]:
+    """Split a `#!` line into words, as macOS does. Linux would pass `uv run` to `env` as one word."""
+    if env := _ENV_PATTERN.fullmatch(line):
+        if _ENV_SYNTAX_PATTERN.search(env[2]):
+            return env[1], f"-S{env[2]}"
+        line = env[2]  # The node searches PATH itself, and so can say that the interpreter is missing.
+    try:
+        words = shlex.split(line)
+    except ValueError as error:
+        raise ValueError(f"its #! line can't be split into words ({error}): close the quote") from None
+    if not words:
+        raise ValueError("its #! line names no interpreter: write one such as #!/bin/bash")
+    return tuple(words)
+
+
+def script_warnings(config: Mapping[str, str]) -> list[FieldProblem]:
+    """Return a warning if a `shell` job has a script that doesn't run as its author expects."""
+    if config.get("script") and not runs_script(config):
+        return [("executor_config.script", "is ignored, because the job also has a command: remove one of them")]
+    if _SHEBANG_PATTERN.match(config.get("command", "")):
+        fix = "move the text to executor_config.script (--script FILE on the command line)"
+        return [("executor_config.command", f"begins with a #! line, which has no effect in a command: {fix}")]
+    return []

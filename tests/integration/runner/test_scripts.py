@@ -1,0 +1,140 @@
+"""Scripts, `env_file`, and the files through which the steps of a chain pass data."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import sys
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from dkronpy.core.model.runs.execution import ExecutionState
+from tests.integration.runner.conftest import Agent, fifo, release
+from tests.support.waiting import eventually
+
+as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change users")
+USERS = ["", pytest.param("nobody", marks=as_root)]
+
+
+@pytest.mark.parametrize("su", USERS)
+async def test_a_script_from_windows_gets_its_input_and_leaves_only_a_result(agent: Agent, su: str) -> None:
+    lines = [
+        "\ufeff#!/usr/bin/env bash",
+        "set -euo pipefail",
+        'echo "$0" $(stat -c %a "$0")',
+        'cat >> "$RETURN_DATA_FILE"',
+    ]
+    config = {"script": "\r\n".join(lines), "su": su, "payload": base64.b64encode(b"file=a b.csv\n").decode()}
+    ended = await agent.run(**config)
+    assert (ended.exit_code, ended.data) == (0, '{"file":"a b.csv"}')
+    path, mode = ended.tail.decode().split()
+    assert mode == "500"
+    assert not Path(path).parent.exists()
+    assert os.listdir(agent.spool / "files") == []
+    assert (await agent.run(**config)).tail == ended.tail  # uv keeps an environment for each path
+
+
+async def test_python_finds_its_source(agent: Agent) -> None:
+    script = f"""#!{sys.executable}
+import multiprocessing
+def divide(n):
+    return 1 / n
+if __name__ == "__main__":
+    with multiprocessing.get_context("spawn").Pool(1) as pool:
+        pool.map(divide, [0])
+"""
+    assert b"return 1 / n" in (await agent.run(script=script)).tail
+
+
+@pytest.mark.parametrize("line", ["/usr/bin/env nosuch run", "/bin/nosuch"])
+async def test_a_missing_interpreter_is_named(agent: Agent, line: str) -> None:
+    ended = await agent.run(script=f"#!{line}\n")
+    assert ended.exit_code == 127
+    assert "interpreter" in ended.error
+    assert "nosuch" in ended.error
+    assert os.listdir(agent.spool / "files") == []
+
+
+async def test_a_killed_python_keeps_its_prints(agent: Agent, tmp_path: Path) -> None:
+    ready = tmp_path / "ready"
+    code = f"import os, time; print(42); os.mkdir('{ready}'); time.sleep(60)"
+    key = await agent.start(f'exec {sys.executable} -c "{code}"', clean_env="true")
+    await eventually(ready.exists)
+    await agent.runner.kill(key)
+    assert (await agent.end(key)).tail.startswith(b"42\n")
+
+
+async def test_files_and_results_outlive_runners(agent: Agent) -> None:
+    script = f'read go < {fifo(agent)}; test -f "$0" && echo a=1 >> "$RETURN_DATA_FILE"'
+    key = await agent.start(script=script, run_dir="true")
+    await agent.kill_runner()
+    (agent.spool / "files" / "orphan").touch()
+    await agent.connect()
+    assert (await agent.run(script="echo beside")).tail == b"beside\n"
+    release(agent)
+    assert (await agent.end(key)).data == '{"a":"1"}'
+    assert os.listdir(agent.spool / "files") == []
+    await agent.kill_runner()
+    await agent.connect()
+    assert (await agent.end(key)).data == '{"a":"1"}'
+
+
+async def test_forms_of_results(agent: Agent) -> None:
+    for command, data, problem in [
+        ("echo a=1; echo; echo 'b=x=#y'; echo a=2", '{"a":"2","b":"x=#y"}', ""),
+        ("echo '{\"rows\": 5}'", '{"rows":5}', ""),
+        ("echo", "", ""),
+        ("echo a=1; echo oops", "", "line 2"),
+        ("echo '{\"a=1'", "", "not kept"),
+        ("printf 'a=\\0'", "", "NUL"),
+        ("seq -f a=%g 9000", "", "8000 bytes"),
+    ]:
+        ended = await agent.run(f'({command}) >> "$RETURN_DATA_FILE"')
+        assert (ended.state, ended.data, bool(ended.error)) == (ExecutionState.SUCCESS, data, bool(problem))
+        assert problem in ended.error
+    assert os.listdir(agent.spool / "files") == []
+
+
+@pytest.mark.parametrize("su", USERS)
+async def test_parents_data_arrives_and_secrets_do_not_leave(agent: Agent, su: str) -> None:
+    command = 'cat "$PARENTS_FILE"; echo "a=$PARENT_DATA_A $P" >> "$RETURN_DATA_FILE"'
+    order = agent.order(command, su=su, env="P={{secret: p}}")
+    order = replace(order, parents=b"{}", chain_env={"PARENT_DATA_A": "{{secret: p}}"}, secrets={"p": "hunter2"})
+    await agent.runner.start([order])
+    ended = await agent.end(order.key)
+    assert (ended.tail, json.loads(ended.data)) == (b"{}", {"a": "{{secret: p}} ***"})
+
+
+async def test_env_file_is_read_at_each_start_between_the_cluster_and_the_job(agent: Agent, tmp_path: Path) -> None:
+    for value, encoding in (("one", "utf-8-sig"), ("two", "utf-16")):
+        (tmp_path / ".env").write_text(f"A=${{A}}-{value}\r\nB=file\r\nC=file\r\n", encoding)
+        order = agent.order("echo $A $B $C", cwd=str(tmp_path), env_file=".env", env="B=job")
+        await agent.runner.start([replace(order, env={"A": "cluster"}, overrides={"C": "trigger"})])
+        assert (await agent.end(order.key)).tail.decode() == f"cluster-{value} job trigger\n"
+
+
+async def test_a_bad_env_file_starts_nothing(agent: Agent, tmp_path: Path) -> None:
+    (tmp_path / "wrong").write_text("A=1\nhunter2\n")
+    (tmp_path / "large").write_text("A=1\n" * 40_000)
+    os.mkfifo(tmp_path / "hangs")
+    for name, problem in {"wrong": "line 2", "none": "No such file", "large": "larger", "hangs": "within"}.items():
+        ended = await agent.run("true", env_file=str(tmp_path / name), timeout="200ms" if name == "hangs" else "")
+        assert (ended.state, ended.started) == (ExecutionState.FAILED, None)
+        assert str(tmp_path / name) in ended.error
+        assert problem in ended.error
+        assert "hunter2" not in ended.error
+
+
+@as_root
+async def test_env_file_is_read_as_the_jobs_user(agent: Agent) -> None:
+    (private := agent.spool / "env").write_text("A=1\n")
+    assert "Permission denied" in (await agent.run("true", su="nobody", env_file=str(private))).error
+    assert (await agent.run("true", su="nobody", env_file=os.devnull)).exit_code == 0
+
+
+async def test_env_file_does_not_choose_the_directory(agent: Agent, tmp_path: Path) -> None:
+    (tmp_path / "env").write_text(f"PWD={tmp_path}\n")
+    assert b"/runs/job/" in (await agent.run("pwd", run_dir="true", env_file=str(tmp_path / "env"))).tail
