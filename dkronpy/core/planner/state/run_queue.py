@@ -32,17 +32,24 @@ class RunQueue:
         """A heap of (deadline, job, group) for runs that wait for a node. It may hold runs that have left the queue."""
         self._without_node: dict[str, Job] = {}
         """Definitions of jobs whose oldest queued run found no node in the last attempt."""
+        self._for_past: dict[str, set[int]] = {}
         self._used_slots = Counter[str]()
         self._turns = 0
         self._last_turn: dict[str, int] = {}
 
-    def add(self, job: str, group: int, deadline: TimeNs = 0) -> None:
+    def add(self, job: str, group: int, deadline: TimeNs = 0, *, for_past: bool = False) -> None:
         """Queue a run. It has a deadline only if it waits for a node."""
         insort(self.by_job.setdefault(job, []), group)
+        if for_past:
+            self._for_past.setdefault(job, set()).add(group)
         if deadline:
             self.set_deadline(job, group, deadline)
         self._without_node.pop(job, None)
         self.changed = True
+
+    def count_for_past(self, job: str) -> int:
+        """Return how many of the job's queued runs belong to a backfill or a rerun. No limit applies to them."""
+        return len(self._for_past.get(job, ()))
 
     def set_deadline(self, job: str, group: int, deadline: TimeNs) -> None:
         heapq.heappush(self.deadlines, (deadline, job, group))
@@ -50,9 +57,11 @@ class RunQueue:
     def remove(self, job: str, group: int) -> None:
         groups = self.by_job[job]
         groups.remove(group)
+        self._for_past.get(job, set()).discard(group)
         self._without_node.pop(job, None)
         if not groups:
             del self.by_job[job]
+            self._for_past.pop(job, None)
             self._last_turn.pop(job, None)
         self.changed = True
 
