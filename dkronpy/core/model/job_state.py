@@ -97,6 +97,8 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """If a deleted job had this name, the time up to which its history and edits still have to be deleted."""
     kept: bool = False
     """Whether that purge is delayed, so that the result of an ephemeral job can still be read."""
+    trial: str = ""
+    """If this is the state of a trial (see `runs/trial.py`), the definition that it runs, as JSON."""
     met: tuple[ParentRun, ...] = ()
     """Parents' runs that have met their condition and wait for those of other parents, oldest first."""
     backfill: BackfillProgress | None = None
