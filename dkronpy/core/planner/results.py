@@ -67,6 +67,8 @@ def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if execution is not None and execution.state is ExecutionState.DISPATCHED:
             scheduler.start_failures.clear_node(execution.node)
             replace_execution(scheduler, step, replace(execution, state=ExecutionState.RUNNING, started=report.at))
+            if key in scheduler.kills:  # Nodes up to 0.3.0 drop a kill that arrives before the start.
+                scheduler.new_kills.append(key)
 
 
 def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded, now: TimeNs) -> None:
@@ -113,12 +115,16 @@ def end_execution(
     if killed_by is not None:
         if result.state is ExecutionState.KILLED:  # An empty name means that a newer run has replaced this one.
             result = replace(result, ended_by=killed_by, error=result.error if killed_by else REPLACED_ERROR)
+        elif result.state is ExecutionState.LOST:  # If its node returns, this is the sign to kill it after all.
+            result = replace(result, ended_by=killed_by)
         scheduler.forced_kills.discard(result.key)
         step.handled_requests.add(("kills", result.key))
     run = scheduler.runs[result.job, result.group]
     job = scheduler.job_of(result)
     refused = report is not None and report.refused
-    next_attempt, no_retry_reason = _next_attempt(scheduler, run, job, result, now, refused=refused)
+    next_attempt, no_retry_reason = None, ""
+    if killed_by is None:  # An execution that fails just before its kill arrives is not retried either.
+        next_attempt, no_retry_reason = _next_attempt(scheduler, run, job, result, now, refused=refused)
     if no_retry_reason:
         result = replace(result, error="; ".join(filter(None, (result.error, no_retry_reason))))
     step.results.append((result, report))
@@ -280,6 +286,7 @@ def with_result(
         finished=report.finished,
         exit_code=report.exit_code,
         error=error[:MAX_ERROR_CHARS],
+        ended_by=execution.ended_by if report.state is ExecutionState.KILLED else "",
         return_data=data,
         usage=report.usage,
         check=check,

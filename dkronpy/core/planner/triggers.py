@@ -46,7 +46,7 @@ def start_triggers(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         elif record.is_planned and record.at > now and name in scheduler.jobs:
             heapq.heappush(scheduler.later_triggers, (record.at, name, group))
         else:
-            _consume_trigger(scheduler, step, name, group, now)
+            _consume_trigger(scheduler, step, name, group, now, scheduler.kills.get((name, group, 0, "")))
     scheduler.new_triggers.extendleft(reversed(postponed))
 
 

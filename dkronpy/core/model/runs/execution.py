@@ -166,7 +166,7 @@ class Reason(StrEnum):
     NO_REPORT = "no_report"
     """Another scheduler runs the job, and no host has reported the run (yet)."""
     DISABLED = "disabled"
-    """Its parents' runs would have started it, but the job is disabled, or outside `starts_at` and `expires_at`."""
+    """The run was queued or triggered, but the job is disabled, or outside `starts_at` and `expires_at`."""
     SHADOW = "shadow"
     """The job is a shadow, whose fires are only recorded. The `Obstacle` says what would have happened."""
 
