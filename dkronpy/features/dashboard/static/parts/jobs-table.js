@@ -53,7 +53,7 @@ function Row({ job, ticks, told, words, box }) {
     <td class="bars-cell"><${Strip} job=${job} ticks=${ticks} /></td>
     <td class="nowrap muted last" title=${last ? [show(last.at, 'full', job.timezone), last.seconds !== null && `took ${span(last.seconds * 1000)}`].filter(Boolean).join(', ') : ''}>${last && relative(last.at)}</td>
     <td class="nowrap next" title=${job.next ? show(job.next, 'full', job.timezone) : ''}>${job.next && relative(job.next)}</td>
-    <td class="schedule rest">${words !== undefined && html`<div><${ScheduleText} job=${job} words=${words} /></div>`}</td>
+    <td class="schedule rest">${words !== undefined && html`<div class="two-lines"><${ScheduleText} job=${job} words=${words} /></div>`}</td>
     <td class="muted owner short">${job.owner}</td>
     <td class="tells"><${Told} told=${told} /></td>
     ${box && html`<td class="acts"><${RowActions} job=${job} /></td>`}

@@ -78,9 +78,15 @@ function Acts({ acts }) {
       <td class="short muted from" title=${act.from}>${act.from}</td>
       <td class="nowrap ${act.allowed ? '' : 'tone-bad'}">${ACTIONS[act.action] ?? act.action}${act.count > 1 && ` ${act.count} times`}</td>
       <td class="first nowrap"><${What} act=${act} /></td>
-      <td class="wide details muted path">${act.detail && html`<${Remark} text=${act.detail} /> `}${Object.keys(act.changes ?? {}).length > 0
+      <td class="wide details muted path">${act.detail && html`<${Remark} text=${detailOf(act)} /> `}${Object.keys(act.changes ?? {}).length > 0
         && html`<button type="button" class="link" onClick=${() => openDialog(Values, { act })}>Values…</button>`}</td>
     </tr>`)}</tbody></table></div>`;
+}
+
+/** The audit log has the names that the API uses. */
+function detailOf({ kind, detail }) {
+  if (kind === 'link') return detail.replace(/(?<=^made by )[^,]+/, personOf);
+  return kind === 'job' ? detail.replace(/\bexecutor_config\b/, 'what it runs') : detail;
 }
 
 function Values({ act, onClose }) {

@@ -31,7 +31,7 @@ export function Groups() {
         ${may('edit-all') && html`<th scope="col"><span class="unseen">Edit</span></th>`}</tr></thead>
       <tbody>${data.map((group) => html`<tr key=${group.name}>
         <td class="first"><a class="name opens" title="Jobs of this group" href=${href(['jobs'], { group: group.name })}>${group.name}</a>${group.description && html`<div class="muted small">${group.description}</div>`}</td>
-        <td class="nowrap wide">${group.running_count} of ${group.max}</td>
+        <td class="nowrap wide" data-label="In use">${group.running_count} of ${group.max}</td>
         <td data-label="Running"><${Users} uses=${group.running} count=${group.running_count} /></td>
         <td data-label="Waiting"><${Users} uses=${group.waiting} count=${group.waiting_count} /></td>
         ${may('edit-all') && html`<td class="acts"><div class="row"><button type="button" class="button" aria-label="Edit ${group.name}" onClick=${() => setEditing(group)}><${Icon} name="pencil" />Edit</button></div></td>`}

@@ -46,7 +46,7 @@ export function Node({ name }) {
       ${silences.length > 0 && html`<${Card} title="Silences" flush><${SilenceList} silences=${silences} /><//>`}
       <div class="halves">
         <${Fold} title="Summary"><${Facts} facts=${[
-          ['Role', node.leader ? 'server, leader' : node.server ? 'server' : 'agent'], ['Version', node.version], ['Gossip', node.address],
+          ['Role', node.leader ? 'server, leader' : node.server ? 'server' : 'agent'], ['Version', node.version], ['Address', node.address],
           ['Running', node.running], ['Starting', node.ordered || ''],
           ['Drained', node.drained && `since ${show(node.drained.since)}${byPerson(node.drained.by)}`],
           ['Limits', limitsOf(node)],
