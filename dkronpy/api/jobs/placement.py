@@ -18,8 +18,8 @@ def candidates_of(services: Services) -> CandidateNodes:
 
 
 def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
-    """Return a function that warns, as (field, message), if the limits of all matching nodes forbid a job."""
-    if not services.mirror.table(services.mirror.keys.node_limits):
+    """Return a function that warns, as (field, message), if all matching nodes would refuse a job."""
+    if not any(member.may_refuse for member in services.cluster.members()):
         return lambda _job: []
     candidates = candidates_of(services)
 
@@ -29,6 +29,6 @@ def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]
         fit = candidates.for_job(job)
         if fit.alive or fit.absent or not fit.refusing or (obstacle := executor_obstacle(job, fit.refusing)) is None:
             return []
-        return [("tags", f"{describe_obstacle(obstacle)}. Change the job or that setting, or choose other nodes")]
+        return [("tags", f"{describe_obstacle(obstacle)}. Change the job or those nodes, or choose other nodes")]
 
     return warnings

@@ -61,7 +61,7 @@ def _build_example_command(executor: Executor) -> str:
     """Return a command that creates a job."""
     required = [option["name"] for option in executor["options"] if option["required"]]
     words = [
-        f"--executor {executor['name']}" if executor["name"] != "shell" else "",
+        f"--executor {executor['name']}" if executor["name"] != "shell" else "--command COMMAND",
         *("--command COMMAND" if name == "command" else f"--option {name}={name.upper()}" for name in required),
     ]
     return " ".join(["dkron job create NAME", *filter(None, words)])

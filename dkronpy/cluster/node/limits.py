@@ -10,11 +10,14 @@ import pwd
 from collections.abc import Iterator
 from functools import lru_cache
 
+from msgspec.structs import replace
+
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.options import ExecutorConfigError
-from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig, parse_shell
+from dkronpy.core.planner.placement.chain_variables import CHAIN_TIME_VARIABLE
 from dkronpy.core.planner.placement.targeting import AUTOMATIC_VARIABLES
 from dkronpy.runner.shell import build_argv, merge_job_variables
 from dkronpy.runner.system.users import list_groups
@@ -95,6 +98,24 @@ def _why_command_forbidden(dispatch: Dispatch, config: ShellConfig, limits: Node
     # Several entries may allow the command. One that also allows all of the variables is enough.
     fewest = min(forbidden, key=len)
     return f"allow-commands does not let this command have {', '.join(fewest)}" if fewest else ""
+
+
+def limit_parent_variables(dispatch: Dispatch, limits: NodeLimits) -> Dispatch:
+    """Remove the parents' variables that `allow-commands` doesn't let an allowed dispatch have. They are no reason to
+    refuse it, because the job has not asked for them."""
+    if limits.commands is None or dispatch.executor != SHELL_DESCRIPTION.name:
+        return dispatch
+    try:
+        config = parse_shell(dispatch.config)
+    except ExecutorConfigError:
+        return dispatch  # the runner says what is wrong, and starts nothing
+    variables = dispatch.chain_env.items()
+    choices = [
+        {name: value for name, value in variables if name == CHAIN_TIME_VARIABLE or entry.allows_variable(name, value)}
+        for entry in limits.entries_for(build_argv(config, dispatch))
+        if all(entry.allows_variable(name, value) for name, value in _variables(dispatch, config))
+    ]
+    return replace(dispatch, chain_env=max(choices, key=len))
 
 
 def _variables(dispatch: Dispatch, config: ShellConfig) -> Iterator[tuple[str, str]]:

@@ -53,7 +53,7 @@ def _parse_interpreter(line: str) -> tuple[str, ...]:
     """Split a `#!` line into words, as macOS does. Linux would pass `uv run` to `env` as one word."""
     if env := _ENV_PATTERN.fullmatch(line):
         if _ENV_SYNTAX_PATTERN.search(env[2]):
-            return env[1], f"-S{env[2]}"
+            return env[1], f"-S {env[2]}"
         line = env[2]  # The node searches PATH itself, and so can say that the interpreter is missing.
     try:
         words = shlex.split(line)

@@ -11,10 +11,10 @@ MAX_ENV_FILE_BYTES: Final = 128_000
 _BLANK_PATTERN: Final = re.compile(r"(?:[\s\ufeff]|[#;].*)*")
 _NAME_PATTERN: Final = re.compile(r"(?:export[ \t]+)?([A-Za-z_][A-Za-z0-9_.-]*)[^\S\n]*=")
 _VALUE_PATTERN: Final = re.compile(
-    r"""(?: [^\S\n]*+ '(?P<single>(?:'\\''|[^'])*+)'
-          | [^\S\n]*+ "(?P<double>(?:[^"\\]|\\[\s\S])*+)"
-          | (?![^\S\n]*+["'“”„‘]) (?P<bare>(?:\\\n|\S|[^\S\n]++(?!\#))*+)
-        ) [^\S\n]*+ (?:\#.*)? $""",
+    r"""(?: [^\S\n]* '(?P<single>(?:'\\''|[^'])*)'
+          | [^\S\n]* "(?P<double>(?:[^"\\]|\\[\s\S])*)"
+          | (?![^\S\n]*["'“”„‘]) (?P<bare>(?:\\\n|[^\n\#]|(?<!\s)\#)*)
+        ) [^\S\n]* (?:\#.*)? $""",
     re.VERBOSE | re.MULTILINE,
 )
 _REFERENCE: Final = r"\$\{(?P<name>\w+)(?::-(?P<default>[^{}]*))?\}|\$(?P<plain>[A-Z_][A-Z0-9_]+)\b"

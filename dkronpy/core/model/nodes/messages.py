@@ -13,6 +13,7 @@ import msgspec
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.runs.execution import ExecutionState, Usage
+from dkronpy.core.options.later_options import find_newer_option, find_script_option
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.environment import find_secret_names, options_with_secrets
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -206,6 +207,12 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """The node's limits. It ends the session when they change. Nodes up to 0.2.0 don't send them."""
     knows_scripts: bool = False
     """Whether the node knows the options `script` and `env_file`. Up to 0.3.0 it doesn't."""
+
+    def find_unknown_option(self, dispatch: Dispatch) -> str:
+        """Return an option of the dispatch that the node would ignore, or ""."""
+        if not self.knows_later_options and (option := find_newer_option(dispatch.executor, dispatch.config)):
+            return option
+        return "" if self.knows_scripts else find_script_option(dispatch.executor, dispatch.config)
 
 
 class DispatchRejected(msgspec.Struct, frozen=True, tag="refused", array_like=True):

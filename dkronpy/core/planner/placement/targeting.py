@@ -171,16 +171,17 @@ AUTOMATIC_VARIABLES: Final = frozenset[str]().union(
 def build_automatic_env(job: Job, execution: Execution, state: JobState | None, epoch: int) -> dict[str, str]:
     """Return the variables for an execution. `epoch` is the term of the leader that dispatches it."""
     run = execution.id
+    scheduled_time = execution.scheduled_time
     env = {
         "DKRON_JOB_NAME": job.name,
         "DKRON_EXECUTION_ID": run,
-        "DKRON_FIRE_TIME": format_rfc3339(execution.fire),
+        "DKRON_FIRE_TIME": format_rfc3339(scheduled_time),
         "DKRON_ATTEMPT": str(execution.attempt),
         "DKRON_EPOCH": str(epoch),
         "ENV_JOB_NAME": job.name,
         "JOB_NAME": _strip_nul(job.dsari_name) or job.name,
         "RUN_ID": run,
-        "SCHEDULE_TIME": format_epoch_seconds(execution.fire),
+        "SCHEDULE_TIME": format_epoch_seconds(scheduled_time),
         "TRIGGER_TYPE": _strip_nul(execution.trigger_type),
     }
     if job.hash is HashMethod.DSARI:

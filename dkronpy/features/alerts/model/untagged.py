@@ -44,9 +44,9 @@ def is_single_node(nodes: Iterable[Member]) -> bool:
 def find_multiplied_jobs(jobs: Sequence[Job], nodes: Sequence[Member]) -> list[str]:
     """Return the sorted names of the untagged `jobs` that now run on more than one node."""
     executors = {job.executor for job in jobs}
-    # Nodes without limits accept any job, so they are counted once for each executor instead of once for each job.
-    unlimited = {name: sum(n.is_alive and n.limits is None and n.can_run(name) for n in nodes) for name in executors}
-    limited = [node for node in nodes if node.limits is not None]
+    # Most nodes accept any job, so they are counted once for each executor instead of once for each job.
+    unlimited = {name: sum(n.is_alive and not n.may_refuse and n.can_run(name) for n in nodes) for name in executors}
+    limited = [node for node in nodes if node.may_refuse]
     running = (job for job in jobs if not (job.disabled or job.shadow))
     return sorted(job.name for job in running if unlimited[job.executor] + len(_eligible_nodes(job, limited)) > 1)
 

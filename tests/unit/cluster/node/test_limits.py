@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.cluster.node.limits import why_forbidden
+from dkronpy.cluster.node.limits import limit_parent_variables, why_forbidden
 from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED_BYTES, NodeLimits, parse_allowed_command
 from dkronpy.core.model.nodes.messages import Dispatch, Inventory
 from tests.support.mentions import Mentions
@@ -174,3 +174,18 @@ def test_an_inventory_without_limits_allows_everything() -> None:
 def test_no_server_takes_an_entry_that_it_cannot_read() -> None:
     with pytest.raises(msgspec.ValidationError, match="close the quote"):
         msgspec.json.decode(b"""{"commands": ["it's"]}""", type=NodeLimits)
+
+
+def test_a_list_of_commands_allows_no_script_and_no_env_file() -> None:
+    limits = NodeLimits(commands=("/bin/sh *", "true"))
+    for option, dispatch in (("script", order("", script="true")), ("env_file", order(env_file="/etc/app.env"))):
+        assert why_forbidden(dispatch, limits) == limits.refusal("shell", dispatch.config) == Mentions(option)
+    assert allows(["true"], "true", script="ignored")
+
+
+def test_a_command_only_gets_the_parents_variables_that_its_entry_allows() -> None:
+    limits = NodeLimits(commands=("PARENT_A=* PARENT_B=* true", "X=* PARENT_A=*.csv PARENT_B=*.csv true"))
+    allowed = {"CHAIN_SCHEDULE_TIME": "1", "PARENT_A": "a.csv"}
+    dispatch = msgspec.structs.replace(order(env={"X": "1"}), chain_env={**allowed, "PARENT_B": "b", "PATH": "/tmp"})
+    assert why_forbidden(dispatch, limits) == ""
+    assert limit_parent_variables(dispatch, limits).chain_env == allowed

@@ -1,0 +1,77 @@
+"""Describes a run's chain and its parents' runs to its process: as variables, and as the JSON of `$PARENTS_FILE`."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.model.runs.execution import Execution, ParentRun
+from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
+
+CHAIN_TIME_VARIABLE: Final = "CHAIN_SCHEDULE_TIME"
+MAX_VARIABLES_BYTES: Final = 64_000
+MAX_ECS_VARIABLES_BYTES: Final = 2000
+"""ECS refuses a task whose command and variables exceed 8 kB together."""
+_OVERHEAD_BYTES: Final = 24
+_UNUSABLE_CHAR_PATTERN: Final = re.compile(r"[^A-Za-z0-9]")
+
+
+def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:
+    """Return the variables. Each value of a parent has a name with and one without the parent's. A name that would have
+    different values, because of several parents, nodes or similar keys, is left out: any choice might be wrong."""
+    env = {CHAIN_TIME_VARIABLE: format_epoch_seconds(execution.chain_time)}
+    if execution.origin is None:
+        return env
+    candidates = defaultdict[str, set[str]](set)
+    for parent in execution.origin.parents:
+        for key, value in _list_values(parent):
+            for name in (f"PARENT_{key}", f"PARENT_{parent.job}_{key}"):
+                candidates[_UNUSABLE_CHAR_PATTERN.sub("_", name).upper()].add(value)
+    certain = [(name, values.pop()) for name, values in candidates.items() if len(values) == 1]
+    room = MAX_ECS_VARIABLES_BYTES if executor == "ecs" else MAX_VARIABLES_BYTES
+    for size, name, value in sorted((len(msgspec.json.encode(pair)), *pair) for pair in certain):
+        room -= size + _OVERHEAD_BYTES
+        if room >= 0 and "\0" not in value:
+            env[name] = value
+    return env
+
+
+def _list_values(parent: ParentRun) -> Iterator[tuple[str, str]]:
+    yield "JOB", parent.job
+    if parent.status:  # Releases up to 0.3.0 record no details.
+        yield "STATUS", parent.status
+        yield "SCHEDULE_TIME", format_epoch_seconds(parent.scheduled_time)
+    for name, value in parent.parameters.items():
+        yield f"PARAM_{name}", value
+    for data in set(parent.return_data.values()):
+        yield "DATA", data
+        try:
+            for key, raw in msgspec.json.decode(data, type=dict[str, msgspec.Raw]).items():
+                text = bytes(raw).decode()
+                yield f"DATA_{key}", msgspec.json.decode(raw, type=str) if text.startswith('"') else text
+        except (msgspec.DecodeError, RecursionError):
+            continue  # Only an object has keys.
+
+
+def build_parents_file(execution: Execution) -> bytes:
+    """Return a JSON object with each parent's run by the parent's name, or nothing if no parent has started the run."""
+    if execution.origin is None or not execution.origin.parents:
+        return b""
+    return msgspec.json.encode({parent.job: _describe(parent) for parent in execution.origin.parents}) + b"\n"
+
+
+def _describe(parent: ParentRun) -> dict[str, object]:
+    results = set(parent.return_data.values())
+    return {
+        "run": str(parent.group),
+        "status": parent.status or None,
+        "scheduled_time": format_rfc3339(parent.scheduled_time) if parent.status else None,
+        "parameters": parent.parameters,
+        "return_data": msgspec.Raw(results.pop()) if len(results) == 1 else None,
+        "return_data_by_node": {node: msgspec.Raw(data) for node, data in parent.return_data.items()},
+        "incomplete": parent.incomplete or not parent.status,
+    }

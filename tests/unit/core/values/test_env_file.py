@@ -1,0 +1,38 @@
+"""Files of variables, as people write them."""
+
+from __future__ import annotations
+
+import pytest
+
+from dkronpy.core.values.env_file import parse_env_file
+
+
+@pytest.mark.parametrize(
+    ("text", "value"),
+    [
+        ("# c\n; c\n\n  export A = b c  # d\n", "b c"),
+        ("A=\nB=1", ""),
+        ("A= # c", ""),
+        ("A=#a#b==", "#a#b=="),
+        ("A=it's C:\\new", "it's C:\\new"),
+        ("A=a\\\nb", "ab"),
+        ("A='$HOME\n\\n # it'\\''s' # c", "$HOME\n\\n # it's"),
+        ('A="a\\n\\"b\\" \\$HOME\nc"', 'a\n"b" $HOME\nc'),
+        ("A=1\nA=${A}:$HOME:${NO:-2}", "1:/home:2"),
+        ("A=pa$$word$XY", "pa$$word$XY"),
+    ],
+)
+def test_values(text: str, value: str) -> None:
+    assert parse_env_file(text, {"HOME": "/home"})["A"] == value
+
+
+@pytest.mark.parametrize("line", ["hunter", "A: hunter", 'A="hunter', "A='a'hunter", "A=“hunter”", "A=${hunter}"])
+def test_errors_name_the_line_but_no_value(line: str) -> None:
+    with pytest.raises(ValueError, match="line 4 ") as error:
+        parse_env_file(f"B='1\n2'\n\n{line}\n", {})
+    assert "hunter" not in str(error.value)
+
+
+def test_references_can_not_fill_the_memory() -> None:
+    with pytest.raises(ValueError, match="too large"):
+        parse_env_file("A=1\n" + "A=${A}${A}\n" * 20, {})
