@@ -1359,6 +1359,10 @@ paths:
         description: 'With `by`: only jobs in this folder. If empty, jobs that are in none.'
         in: query
         schema: {type: string}
+      - name: scripts
+        description: '`false` leaves out `executor_config.script`, which can be long.'
+        in: query
+        schema: {type: boolean, default: true}
       - name: _sort
         in: query
         schema:
@@ -5811,6 +5815,8 @@ components:
             job also runs without triggers, each needs a default.
         notes: {type: string, maxLength: 20000, nullable: true, description: 'What users should know about the job, such as what to do when
             it fails. In Markdown.'}
+        script: {type: string, nullable: true, description: 'Short for `executor_config.script`, which it replaces. With a script, `executor`
+            defaults to `shell`.'}
     JobDefinition:
       type: object
       required: [name, executor]
@@ -6016,6 +6022,8 @@ components:
             job also runs without triggers, each needs a default.
         notes: {type: string, maxLength: 20000, nullable: true, description: 'What users should know about the job, such as what to do when
             it fails. In Markdown.'}
+        script: {type: string, nullable: true, description: 'Short for `executor_config.script`, which it replaces. With a script, `executor`
+            defaults to `shell`.'}
       example:
         name: job1
         schedule: '@every 10s'

@@ -88,6 +88,8 @@ def job_schemas(registry: ResponseSchemas) -> dict[str, Any]:
     parents["items"] = reference("DependencyParent")
     for name in ("tags", "metadata"):
         returned[name]["nullable"] = True
+    shorthand = "Short for `executor_config.script`, which it replaces. With a script, `executor` defaults to `shell`."
+    fields["script"] = {"type": "string", "nullable": True, "description": shorthand}
     return {
         **{record.__name__: _schema(record, is_response=False) for record in COMPONENTS},
         "JobFields": {"type": "object", "properties": fields},

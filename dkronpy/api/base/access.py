@@ -14,11 +14,13 @@ from dkronpy.api.base.requests import is_dashboard
 from dkronpy.api.base.responses import HttpError, no_job
 from dkronpy.core.model.auth.credentials import AuthMethod
 from dkronpy.core.model.auth.roles import FULL_ACCESS, Access, Permission, Refusal, find_env_refusals, find_refusals
-from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job import Edit, Job, tried_definition
 from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.model.outage import Outage
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.chains import find_blocking_ancestors, get_job_definition
+from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 
 # ---- What a request may do: the caller's roles, and what each route needs.
@@ -78,8 +80,8 @@ def required_permission(request: web.Request) -> Permission:
 def check_access(request: web.Request, permission: Permission, mirror: Mirror) -> None:
     """Raise HttpError 403 if the caller lacks the permission, or 404 if they may not see the job in the path."""
     access = caller(request).access
-    name = request.match_info.get("job", "")
-    job = get_job_definition(mirror, name)
+    requested = request.match_info.get("job", "")
+    name, job = _subject_of_roles(mirror, requested)
     if access.allows(permission, name, job):
         return
     if not access.allows(permission):  # for any job, so that the response doesn't tell whether this one exists
@@ -89,8 +91,15 @@ def check_access(request: web.Request, permission: Permission, mirror: Mirror) -
     if not access.allows(Permission.VIEW, name, job):
         if request.method == "PUT" and permission is Permission.EDIT:
             return  # the handler answers as for a new job that the caller may not create
-        raise no_job(name)
+        raise no_job(requested)
     raise forbidden(permission, name)
+
+
+def _subject_of_roles(mirror: Mirror, name: str) -> tuple[str, Job | None]:
+    """Return the name and the definition that a role must cover. For a trial, these are the unsaved job's."""
+    if is_trial(name) and (tried := tried_definition(state_of(mirror, name))) is not None:
+        return tried.name, tried
+    return name, get_job_definition(mirror, name)
 
 
 def require_writable(request: web.Request, old: Job | None, new: Job) -> Job:
@@ -214,7 +223,7 @@ class Visibility:
         return self.unlimited or job is None or self.access.allows(Permission.VIEW, job.name, job)
 
     def allows(self, permission: Permission, name: str) -> bool:
-        return self.access.allows(permission, name, get_job_definition(self._mirror, name))
+        return self.access.allows(permission, *_subject_of_roles(self._mirror, name))
 
     def update(self, names: Iterable[str]) -> None:
         """Update the cache after the jobs of these names have changed."""

@@ -25,6 +25,7 @@ MAX_CACHED_JOBS: Final = 20_000
 _MAX_CACHED_LISTS: Final = 16
 """For how many sets of roles the array of all jobs is cached."""
 _ITEMS_PER_TURN: Final = 500
+_SEARCHED_OPTIONS: Final = ("command", "script", "env_file", "url")
 _Item = TypeVar("_Item")
 NEVER: Final = 1 << 63
 
@@ -236,7 +237,7 @@ class JobJsonCache:
 
 def _build_search_text(job: Job) -> str:
     config = mask_hidden_options(job, job).get("executor_config", job.executor_config)
-    parts = [job.name, job.displayname, job.owner, config.get("command", ""), config.get("url", "")]
+    parts = [job.name, job.displayname, job.owner, *(config.get(option, "") for option in _SEARCHED_OPTIONS)]
     for table in (job.tags, job.metadata):
         parts += [f"{key}={value}" for key, value in table.items()]
     return "\n".join(parts).lower()

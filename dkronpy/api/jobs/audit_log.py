@@ -314,3 +314,8 @@ _DEFAULT_VALUES: Final = _flatten_job(Job(""))
 
 def _without_defaults(values: FieldValues) -> FieldValues:
     return {path: value for path, value in values.items() if path != "name" and value != _DEFAULT_VALUES.get(path)}
+
+
+def audited_values(job: Job) -> FieldValues:
+    """Return what an audit event keeps of a definition that no edit records."""
+    return _without_defaults(_flatten_job(job))

@@ -13,12 +13,12 @@ from aiohttp.web import Request, Response
 
 from dkronpy.api.base import requests, responses
 from dkronpy.api.base.access import author_of, caller, check_environment, raise_refusals, require_writable
-from dkronpy.api.base.context import CallerScope
+from dkronpy.api.base.context import ApiContext, CallerScope
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
 from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.job_json import NEVER, cooperatively
 from dkronpy.api.base.parameters import Deferred, ExistingJob, InBody, JobName
-from dkronpy.api.base.query import Alias, OptionalText, SortOrder, TakeFlag, TextFlag, choice, integer
+from dkronpy.api.base.query import Alias, OptionalText, QueryFlag, SortOrder, TakeFlag, TextFlag, choice, integer
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS, describe_run
 from dkronpy.api.jobs.folders import JobFilters, folders_by
@@ -72,9 +72,10 @@ class _JobPage(msgspec.Struct, kw_only=True):
     """The slice ends before this job."""
 
 
-class _JobListQuery(JobFilters):
+class _JobListQuery(JobFilters, kw_only=True):
     by: OptionalText
     folder: OptionalText
+    scripts: QueryFlag = True
     page: Deferred[_JobPage]
 
 
@@ -103,7 +104,8 @@ class JobRoutes(ContextResource, tag="jobs"):
 
         by: How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`,
             `tag`, `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.
-        folder: With `by`: only jobs in this folder. If empty, jobs that are in none."""
+        folder: With `by`: only jobs in this folder. If empty, jobs that are in none.
+        scripts: `false` leaves out `executor_config.script`, which can be long."""
         visibility = self._visibility_of(request)
         # The unfiltered list is cached as a whole.
         if "?" not in request.raw_path:
@@ -115,6 +117,8 @@ class JobRoutes(ContextResource, tag="jobs"):
             folders = folders_by(query.by or "", visibility.jobs)
             jobs = [stored for stored in jobs if (query.folder or "") in (folders(stored.value) or ("",))]
         body = await self._context.job_json.array(await self._sort_and_slice(jobs, query.page()), visibility)
+        if not query.scripts and b'"script":' in body:
+            body = _without_scripts(body)
         return responses.respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
     @_edit_route("POST /v1/jobs", status=201, replay=partial(_replay_write, status=201))
@@ -263,16 +267,7 @@ class JobRoutes(ContextResource, tag="jobs"):
 
     def _validate(self, request: Request, scope: CallerScope, data: JsonObject, old: Job | None) -> tuple[Job, Notes]:
         """Return the job if it is valid and the caller may write it, and what was amended for Dkron compatibility."""
-        validate = partial(
-            validate_job,
-            now=self._now(),
-            old=old,
-            calendars=self._context.calendars,
-            channels=scope.possible_channels(self._context.channels),
-            secrets=self._context.usable_secrets(request),
-            parents=lambda job: parent_errors(self._mirror, job, self._visibility_of(request).sees_parent),
-            members=self._cluster.members,
-        )
+        validate = job_validator(self._context, request, scope, old)
         notes: Notes = []
         try:
             job = validate(data)
@@ -311,6 +306,28 @@ class JobRoutes(ContextResource, tag="jobs"):
             lowest = "" if field == "status" else 0
             return lambda stored: getattr(state_of(self._mirror, stored.value.name), field) or lowest
         return lambda stored: self._context.job_json.next_fire(stored) or NEVER
+
+
+def job_validator(context: ApiContext, request: Request, scope: CallerScope, old: Job | None) -> Callable[..., Job]:
+    """Return `validate_job`, limited to the channels, secrets and parents that the request's caller may name."""
+    services = context.services
+    return partial(
+        validate_job,
+        now=services.now(),
+        old=old,
+        calendars=context.calendars,
+        channels=scope.possible_channels(context.channels),
+        secrets=context.usable_secrets(request),
+        parents=lambda job: parent_errors(services.mirror, job, context.visibility(request).sees_parent),
+        members=services.cluster.members,
+    )
+
+
+def _without_scripts(array: bytes) -> bytes:
+    jobs = msgspec.json.decode(array)
+    for job in jobs:
+        (job["executor_config"] or {}).pop("script", None)
+    return responses.encode(jobs)
 
 
 def _extend_job_json(body: bytes, group: int | None, warnings: _Warnings) -> bytes:

@@ -23,6 +23,7 @@ from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_mar
 from dkronpy.core.options.later_options import describe_newer_option, find_newer_option
 from dkronpy.core.options.options import OptionType, option_types, parse_boolean
 from dkronpy.core.options.processors import PROCESSORS, check_processors
+from dkronpy.core.options.script_fields import expand_script, find_script_mistakes, nest_script
 from dkronpy.core.options.shell import SHELL_DESCRIPTION, find_lookalike_char, find_shell_syntax, shell_syntax_warning
 from dkronpy.core.planner.dkron_compat import amend_dkron_job, lowercase_keys
 from dkronpy.core.planner.placement.targeting import expected_members
@@ -79,6 +80,8 @@ def validate_job(
     a backup or import, whatever Dkron could store is accepted, even if its runs will fail, but no unknown executor."""
     tolerant = dkron_notes is not None
     amendments: list[tuple[str, str]] = []
+    if isinstance(data, dict):
+        data = expand_script(data)
     if (restoring or tolerant) and isinstance(data, dict):
         data, amendments = amend_dkron_job(lowercase_keys(data), stored=restoring)
     if isinstance(data, dict) and find_marker_fields(data):
@@ -134,10 +137,10 @@ def _newly_used_features(job: Job, old: Job | None, *, restoring: bool) -> Itera
         yield f"executor_config.{option}", describe_newer_option(option)
 
 
-def find_outdated_servers(members: Iterable[Member]) -> list[str]:
+def find_outdated_servers(members: Iterable[Member], releases: Container[str] = _OUTDATED_RELEASES) -> list[str]:
     """Return the names of the servers that run an outdated release, including failed servers that may come back."""
     servers = expected_members({"dkron_server": "true"}, members)
-    return [server.name for server in servers if server.tags.get("dkron_version") in _OUTDATED_RELEASES]
+    return [server.name for server in servers if server.tags.get("dkron_version", "") in releases]
 
 
 def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bool) -> executors.Problems:
@@ -147,7 +150,8 @@ def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bo
     excused = restoring or (tolerant and not job.executor_config)
     if excused and (not job.executor or executors.find_executor(job.executor)):
         return []
-    return executors.check_executor_config(job.executor, job.executor_config)
+    mistakes = [*find_script_mistakes(job.executor, job.executor_config)]
+    return mistakes or executors.check_executor_config(job.executor, job.executor_config)
 
 
 def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:
@@ -248,6 +252,7 @@ def apply_job_patch(job: Job, patch: dict[str, Any]) -> dict[str, Any]:
     """Return the job as a JSON object, with the patch merged into it (RFC 7396). An object for the job's `env` changes
     single variables, although the job shows them as text."""
     shown = job.to_document()
+    patch = nest_script(patch)
     config = patch.get("executor_config")
     if job.executor == "shell" and isinstance(config, dict) and isinstance(config.get("env"), dict):
         env = environment.parse_environment(job.executor_config.get("env") or "{}")

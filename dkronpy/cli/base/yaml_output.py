@@ -14,13 +14,23 @@ _Dumper: Final[type[yaml.SafeDumper]] = getattr(yaml, "CSafeDumper", yaml.SafeDu
 
 def to_yaml(data: object) -> str:
     """Return one YAML document. Keys keep their order; texts of several lines become blocks."""
-    return yaml.dump(
-        data, None, _BlockDumper, sort_keys=False, allow_unicode=True, default_flow_style=False, width=2**31 - 1
-    )
+    is_script_job = isinstance(data, dict) and "script" in (data.get("executor_config") or ())
+    dumper = _ScriptDumper if is_script_job else _BlockDumper
+    return yaml.dump(data, None, dumper, sort_keys=False, allow_unicode=True, default_flow_style=False, width=2**31 - 1)
 
 
 class _BlockDumper(_Dumper):
     """Writes texts of several lines as literal blocks."""
+
+
+class _ScriptDumper(yaml.SafeDumper):
+    """Also writes blocks with tabs, emoji and trailing blanks, which the fast dumper quotes as one long line."""
+
+    def analyze_scalar(self, scalar: str) -> yaml.emitter.ScalarAnalysis:
+        analysis = super().analyze_scalar(scalar)
+        if scalar[:1].strip() and scalar.replace("\t", "").replace("\n", "").isprintable():
+            analysis.allow_block = True
+        return analysis
 
 
 def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
@@ -32,8 +42,9 @@ def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=style)
 
 
-_BlockDumper.add_representer(str, _represent_text)
-_BlockDumper.add_multi_representer(StrEnum, lambda dumper, choice: _represent_text(dumper, choice.value))
-# The dumper must quote every text that dkronpy's YAML reader would take for another type, such as a number.
-for _kind, _pattern, _first in SCALAR_RESOLVERS:
-    _BlockDumper.add_implicit_resolver(f"tag:yaml.org,2002:{_kind}", _pattern, _first)
+for _dumper in (_BlockDumper, _ScriptDumper):
+    _dumper.add_representer(str, _represent_text)
+    _dumper.add_multi_representer(StrEnum, lambda dumper, choice: _represent_text(dumper, choice.value))
+    # The dumper must quote every text that dkronpy's YAML reader would take for another type, such as a number.
+    for _kind, _pattern, _first in SCALAR_RESOLVERS:
+        _dumper.add_implicit_resolver(f"tag:yaml.org,2002:{_kind}", _pattern, _first)

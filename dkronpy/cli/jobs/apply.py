@@ -6,6 +6,7 @@ other object, such as a calendar, `apply_kinds.py` plans the change. A row is th
 from __future__ import annotations
 
 import json
+import os
 import re
 from argparse import Namespace
 from collections.abc import Iterator, Mapping, Sequence
@@ -16,6 +17,7 @@ from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.jobs.schedules import describe_fire
+from dkronpy.cli.jobs.scripts import embed_script, find_local_file
 from dkronpy.cli.jobs.shadows import require_shadow_support
 from dkronpy.client import NotFound, Refused, Unavailable
 
@@ -28,6 +30,7 @@ _HELP_DETAILS = """\
 Files are YAML or JSON: one job, a list of jobs, or several documents; - reads
 standard input. A directory stands for all .yml, .yaml and .json files in it.
 Documents with kind: group, calendar, channel, role or settings define those.
+A job's script_file names a script by its path from the job's file.
 
 Fields that a file leaves out get their defaults, but a shadow stays one. Jobs
 that no file names stay as they are. If anything is invalid, nothing is written.
@@ -35,6 +38,7 @@ A job that someone else changes in the meantime is not overwritten."""
 _NON_JOB_KINDS: Final = ("group", "calendar", "channel", "role", "settings")
 _MIN_JOBS_FOR_PROGRESS: Final = 1000
 """The server needs seconds for this many jobs, so the command shows a progress line."""
+_DIFF_STYLES: Final = {"-": "red", "+": "green", " ": "dim", "@": "cyan"}
 _MAX_PRINTED_WARNINGS: Final = 20
 _JOB_INDEX_PATTERN: Final = re.compile(r"jobs\.([0-9]+)\.?")
 """Matches the start of a field path in the server's errors, such as `jobs.3.` for the fourth job of the request."""
@@ -62,7 +66,7 @@ def _add_apply(commands: CommandParser, name: str, summary: str) -> None:
 
 def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     problems: list[str] = []
-    jobs, plans = split_documents(context, read_files(arguments.files), problems)
+    jobs, plans = split_documents(context, read_files(context, arguments.files), problems)
     rows: list[Any] = []
     # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
     # server writes no job if one is invalid.
@@ -124,11 +128,25 @@ def _fetch_run_changes(
         return None
 
 
-def read_files(names: Sequence[str]) -> list[FileDocument]:
-    """Return the documents of these files and directories. Raises CommandError."""
+def read_files(context: CommandContext, names: Sequence[str]) -> list[FileDocument]:
+    """Return the documents of these files and directories, with the scripts that they name. Raises CommandError."""
     from dkronpy.cli.base.files import list_document_files
 
-    return [document for name in names for file in list_document_files(name) for document in _read_file(file)]
+    files = [file for name in names for file in list_document_files(name)]
+    return [_with_script(context, document, os.path.dirname(file)) for file in files for document in _read_file(file)]
+
+
+def _with_script(context: CommandContext, document: FileDocument, folder: str) -> FileDocument:
+    place, job = document
+    if not isinstance(job, dict) or job.get("kind", "job") != "job":
+        return document
+    if file := find_local_file(job, folder):
+        fix = f"To send it along, replace the command by script_file: {file}"
+        context.warn(f"warning: {place}: {file} is a file here, which nodes won't find. {fix}")
+    try:
+        return FileDocument(place, embed_script(job, folder))
+    except UsageError as error:
+        raise UsageError(f"{place}: {error}") from error
 
 
 def _read_file(name: str) -> list[FileDocument]:
@@ -253,6 +271,15 @@ def _apply(context: CommandContext, jobs: Sequence[Mapping[str, Any]], **options
     except NotFound:
         message = f"{context.client.url} runs an older version, which can't check jobs in this way: upgrade it"
         raise CommandError(message, ExitCode.FAILED) from None
+    except Refused as error:
+        for option in ("script", "env_file"):
+            if any(field.endswith(f".{option}") for field, _ in error.errors) and not _knows_option(context, option):
+                raise CommandError(f"{context.client.url} runs an older version without {option}: upgrade it") from None
+        raise
+
+
+def _knows_option(context: CommandContext, name: str) -> bool:
+    return any(option["name"] == name for option in context.client.executor("shell")["options"])
 
 
 class InvalidJobError(Exception):
@@ -340,14 +367,31 @@ def _list_fields(row: Mapping[str, Any]) -> list[str]:
     return [change["field"] for change in row["changes"]]
 
 
+def _diff_lines(old: object, new: object) -> list[str]:
+    """Return the lines of two values, each after a sign. Of two texts, only the surroundings of changes remain."""
+    from difflib import unified_diff
+
+    before = _lines_of(old)
+    after = _lines_of(new)
+    if before == after or len(before) < 2 or len(after) < 2:
+        return [*(f"-{line}" for line in before), *(f"+{line}" for line in after)]
+    _, _, *lines = unified_diff(before, after, lineterm="")
+    return [re.sub(r"^@@ \S+ \+(\d+).*", r"@line \1", line) for line in lines]
+
+
+def _lines_of(value: object) -> list[str]:
+    if value in (None, ""):
+        return []
+    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    return text.removesuffix("\n").expandtabs(4).split("\n")
+
+
 def format_diff(row: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield (line, style) pairs that show the old and new values of an object, and the next times that a job is due."""
     for change in row["changes"]:
         yield f"    {sanitize(change['field'])}:", ""
-        for sign, style, value in (("-", "red", change["old"]), ("+", "green", change["new"])):
-            if value not in (None, ""):
-                lines = (value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)).split("\n")
-                yield from ((f"      {sign} {sanitize(line)}".rstrip(), style) for line in lines)
+        for line in _diff_lines(change["old"], change["new"]):
+            yield f"      {line[0]} {sanitize(line[1:])}".rstrip(), _DIFF_STYLES[line[0]]
     fires = row.get("fires", {})
     before, after = ([describe_fire(fire) for fire in fires.get(key, ())] for key in ("old", "new"))
     if before or after:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from argparse import Namespace
 from collections.abc import Sequence
 from datetime import datetime
@@ -11,6 +12,7 @@ from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
 from dkronpy.cli.base.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_relative
 from dkronpy.cli.jobs.apply import InvalidJobError, check_job, print_changes
+from dkronpy.cli.jobs.scripts import find_local_file, read_script
 from dkronpy.cli.jobs.secret_files import SecretFiles
 from dkronpy.client import Conflict, NotFound
 
@@ -23,7 +25,9 @@ _OPTIONS_BY_FIELD: Final = {
     "depends_on": "--after",
     "timezone": "--timezone",
     "executor_config.command": "--command",
+    "executor_config.script": "--script",
     "executor_config.env": "--env",
+    "executor_config.env_file": "--env-file",
     "executor_config.timeout": "--timeout",
     "executor_config.fail_if": "--fail-if",
     "executor": "--executor",
@@ -39,8 +43,9 @@ _OPTIONS_BY_FIELD: Final = {
 }
 """Translates the fields in the server's errors back to options. The first matching prefix counts."""
 _HELP_DETAILS: Final = """\
-The command runs as in a crontab, through /bin/sh. A job without --schedule and
---after only runs when you start it.
+The command runs as in a crontab, through /bin/sh. A script is read here, stored
+with the job, and run on the node as its #! line says. A job without --schedule
+and --after only runs when you start it.
 
 A job can run something else than a command: `dkron executor list` shows what, and
 `dkron executor show NAME` the options.
@@ -58,6 +63,7 @@ def add_commands_to(group: CommandParser) -> None:
     create.details = _HELP_DETAILS
     create.examples = [
         "dkron job create backup --schedule '0 2 * * *' --command 'tar -czf /backup/$(date +%a).tgz /home'",
+        "dkron job create export --schedule '0 3 * * *' --script export.py --tag role=db:1",
         "dkron job create report --after backup --command /opt/report --tag role=db:1 --retries 2",
         "dkron job create poll --schedule '@every 5m' --command ./poll --option cwd=/srv",
         "dkron job create mail --executor docker --option image=alpine --command 'nc -z mail 25'",
@@ -65,7 +71,9 @@ def add_commands_to(group: CommandParser) -> None:
         "dkron job create check --executor http --option method=GET --option url=https://example.com/health",
     ]
     create.add_argument("name", metavar="NAME")
-    create.add_argument("--command", metavar="COMMAND", help="what to run")
+    work = create.add_mutually_exclusive_group()
+    work.add_argument("--command", metavar="COMMAND", help="what to run")
+    work.add_argument("--script", metavar="FILE", help="a script on this machine to run; - reads standard input")
     create.add_argument("--executor", default="shell", metavar="EXECUTOR", help="what runs it (default: shell)")
     add_pairs(create, "--option", "an option of the executor", "NAME=VALUE")
     starts = create.add_mutually_exclusive_group()
@@ -74,6 +82,7 @@ def add_commands_to(group: CommandParser) -> None:
     create.add_argument("--timezone", metavar="ZONE", help="of the schedule, such as Europe/Berlin (default: servers')")
     add_pairs(create, "--tag", "run it only on nodes with this tag; role=web:1 means on one of them")
     add_pairs(create, "--env", "an environment variable")
+    create.add_argument("--env-file", metavar="PATH", help="a file on the node with more variables, as NAME=VALUE")
     create.add_argument("--timeout", metavar="DURATION", help="end a run that takes longer, such as 10m")
     create.add_argument(
         "--fail-if", metavar="CONDITION", help="with the executor sql: fail if its rows are like this, as in 'rows > 0'"
@@ -98,7 +107,8 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
     files = SecretFiles(context, name)
     options = files.resolve("--option", arguments.option, _get_option_types(executor))
     job = _build_definition(arguments, options, files.resolve("--env", arguments.env, {}))
-    exists_error = CommandError(f"job {name} already exists: change it with `dkron job edit {name}`")
+    edit = shlex.join(["dkron", "job", "edit", name, *(["--script", arguments.script] if arguments.script else [])])
+    exists_error = CommandError(f"job {name} already exists: change it with `{edit}`")
     try:
         preview = check_job(context, job, [*files.secrets])
     except InvalidJobError as error:
@@ -111,6 +121,9 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
         raise CommandError(f"job {name} was not created: {preview['problem']}")
     if preview["action"] != "created":
         raise exists_error
+    if file := find_local_file(job, ""):
+        fix = f"--script {file}" if arguments.dry_run else f"dkron job edit {name} --script {file}"
+        context.warn(f"warning: --command: {file} is a file here, which nodes won't find. To send it along: {fix}")
     if arguments.dry_run:
         print_changes(context, [preview], detailed=True)
         for secret, new in files.secrets.items():
@@ -159,7 +172,9 @@ def _build_definition(arguments: Namespace, options: dict[str, str], env: dict[s
         "timezone": arguments.timezone,
         "executor": arguments.executor,
         "executor_config.command": arguments.command,
-        "executor_config.shell": "true" if arguments.executor == "shell" else None,
+        "executor_config.script": None if arguments.script is None else read_script(arguments.script),
+        "executor_config.shell": "true" if arguments.executor == "shell" and arguments.script is None else None,
+        "executor_config.env_file": arguments.env_file,
         "executor_config.env": env or None,
         "executor_config.timeout": arguments.timeout,
         "executor_config.fail_if": arguments.fail_if,

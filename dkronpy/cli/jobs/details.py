@@ -42,6 +42,12 @@ def describe_parents(job: Job) -> str:
     return f"after {(' and ' if depends_on['require'] == 'all' else ' or ').join(parts)}"
 
 
+def describe_script(job: Job) -> str:
+    """Describe the job's script on one line, or return "" if it has none."""
+    count = len((job["executor_config"] or {}).get("script", "").splitlines())
+    return f"a script of {count} {'line' if count == 1 else 'lines'}" if count else ""
+
+
 def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> list[Detail]:
     """Return the lines of `dkron job show`, without most defaults. `silences` are the silences that name the job."""
     with_age = partial(format_moment, now=now)

@@ -1,4 +1,4 @@
-"""`dkron job edit`: change a job in an editor."""
+"""`dkron job edit`: change a job in an editor, or replace its script."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ from argparse import Namespace
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError
+from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
 from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.jobs.apply import InvalidJobError, check_job, format_diff, print_changes
+from dkronpy.cli.jobs.scripts import embed_script, read_script
 from dkronpy.client import Conflict, Job
 
 if TYPE_CHECKING:
@@ -27,10 +28,15 @@ _SHADOW_REMARK: Final = "The job stays a shadow unless you write `shadow: false`
 
 
 def add_commands_to(group: CommandParser) -> None:
-    edit = group.add_command("edit", edit_job, "change a job in an editor")
+    edit = group.add_command("edit", edit_job, "change a job in an editor, or replace its script")
     edit.details = _HELP_DETAILS
-    edit.examples = ["dkron job edit backup", "EDITOR='code --wait' dkron job edit backup"]
+    edit.examples = [
+        "dkron job edit backup",
+        "EDITOR='code --wait' dkron job edit backup",
+        "dkron job edit backup --script backup.sh",
+    ]
     edit.add_argument("name", metavar="JOB")
+    edit.add_argument("--script", metavar="FILE", help="run this script from now on; - reads standard input")
 
 
 def edit_job(context: CommandContext, arguments: Namespace) -> None:
@@ -42,6 +48,9 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
     if job["source"]:
         fix = f"Change it there, or take it over: dkron job take {name}"
         raise CommandError(f"job {name} comes from the directory {job['source']} on the servers", notes=(fix,))
+    if arguments.script is not None:
+        _replace_script(context, job, etag, read_script(arguments.script))
+        return
     remarks = (*_EDITOR_INSTRUCTIONS, _SHADOW_REMARK) if job.get("shadow") else _EDITOR_INSTRUCTIONS
     with EditedFile(context, name, to_yaml(get_editable_fields(job))) as draft:
         while draft.edit(remarks):
@@ -59,6 +68,19 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
         if draft.has_changes:
             raise CommandError(f"job {name} was not changed")
     context.output.print_result(job, f"Job {name} is unchanged.")
+
+
+def _replace_script(context: CommandContext, job: Job, etag: str, script: str) -> None:
+    """Make the job run this script instead of its script or command."""
+    config = {option: text for option, text in job["executor_config"].items() if option not in ("command", "shell")}
+    changed = {**get_editable_fields(job), "executor_config": {**config, "script": script}}
+    try:
+        change = _write_job(context, changed, etag)
+    except InvalidJobError as error:
+        raise UsageError(f"job {job['name']} was not changed", str(error).splitlines()) from error
+    except Conflict as error:
+        raise CommandError(f"someone else has just changed job {job['name']}: try again") from error
+    print_changes(context, [change], detailed=True)
 
 
 def get_editable_fields(job: Job) -> dict[str, Any]:
@@ -87,11 +109,19 @@ def _save_job(context: CommandContext, name: str, text: str, etag: str) -> Appli
         raise InvalidJobError([("", "must be the fields of the job, each with a name and a value")])
     if job.get("name") != name:
         raise InvalidJobError([("name", f"must be {name}: jobs can't be renamed")])
-    change = check_job(context, floats_to_text(job))
+    try:
+        job = embed_script(floats_to_text(job), "")
+    except UsageError as error:
+        raise InvalidJobError([("", str(error))]) from error
+    return _write_job(context, job, etag)
+
+
+def _write_job(context: CommandContext, job: dict[str, Any], etag: str) -> Applied:
+    change = check_job(context, job)
     if "problem" in change:
         raise InvalidJobError([("", change["problem"])])
     if change["action"] != "unchanged":
-        context.client.put_job(floats_to_text(job), etag=etag)
+        context.client.put_job(job, etag=etag)
     return change
 
 

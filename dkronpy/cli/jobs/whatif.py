@@ -62,7 +62,7 @@ def what_if(context: CommandContext, arguments: argparse.Namespace) -> None:
     _validate_options(arguments)
     period = _parse_period(arguments, context.now.astimezone().date())
     problems: list[str] = []
-    documents = [document for document in read_files(arguments.files) if not _is_ignored(document)]
+    documents = [document for document in read_files(context, arguments.files) if not _is_ignored(document)]
     jobs, calendars = split_documents(context, documents, problems)
     jobs += _build_changed_jobs(context, arguments)
     deleted: list[str] = arguments.delete

@@ -184,7 +184,7 @@ def _describe_command(document: dict[str, Any]) -> list[str]:
     config = document.get("executor_config") or {}
     match document.get("executor"):
         case "shell":
-            return str(config.get("command", "")).splitlines()
+            return str(config.get("script") or config.get("command", "")).splitlines()
         case "http":
             return [f"{config.get('method', 'GET')} {config.get('url', '')}"]
         case None | "external":

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from dkronpy.cli.base.terminal import format_seconds, format_time
-from dkronpy.cli.jobs.details import describe_idle_state
+from dkronpy.cli.jobs.details import describe_idle_state, describe_script
 from dkronpy.cli.runs.executions import describe_cause
 from dkronpy.cli.runs.stats import ENDED_STATES, compute_stats, measure_seconds
 from dkronpy.client import Day, Execution, Job
@@ -107,6 +107,7 @@ def render_job_page(site: ReportSite, job: Job, runs: Sequence[Execution]) -> st
         "After": job["parent_job"],
         "Owner": job["owner"],
         "Command": (job["executor_config"] or {}).get("command", ""),
+        "Script": describe_script(job),
         "Next": format_time(job["next"]) if job["next"] else "",
     }
     chart = ""

@@ -10,6 +10,7 @@ from typing import Final
 
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import FAILURE_VERBS
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import MILLISECOND, format_duration
 
 log = logging.getLogger(__name__)
@@ -35,7 +36,7 @@ class FailureLog:
     def add(self, executions: Iterable[Execution]) -> None:
         """Log the failures among these ended executions."""
         for execution in executions:
-            if (message := _describe_failure(execution)) is None:
+            if (message := _describe_failure(execution)) is None or is_trial(execution.job):
                 continue
             if self._timer is None:
                 self._timer = asyncio.get_running_loop().call_later(SUMMARY_INTERVAL_SECONDS, self.close)

@@ -13,6 +13,7 @@ from dkronpy.cluster.metrics.gauges import CheckResults, LeaderGauges, LeaderVie
 from dkronpy.cluster.metrics.job_metrics import DEFAULT_QUANTILES, JobMetricsRenderer
 from dkronpy.cluster.metrics.statsd import Statsd
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.planner.step import Step
 
 LATENESS_BUCKETS_SECONDS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 300, 3600)
@@ -86,11 +87,13 @@ class Metrics:
     def record_step(self, step: Step) -> None:
         """Count the scheduling decisions and the finished executions of a commit by the leader."""
         for execution in step.decided:
-            if execution.reason == Reason.SHADOW:
+            if execution.reason == Reason.SHADOW or is_trial(execution.job):
                 continue
             outcome = "run" if not execution.state.is_final else execution.state.value
             self.fires.labels(outcome, execution.reason).inc(execution.count)
         for execution, report in step.results:
+            if is_trial(execution.job):
+                continue
             if execution.check:
                 self.checks.add(execution, report.tail if report is not None and not report.tail_start else b"")
             if execution.state.may_have_run:

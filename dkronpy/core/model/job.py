@@ -333,6 +333,11 @@ def parse_job(data: object, extra_checks: Callable[[Job], Iterable[tuple[str, st
     return job
 
 
+def tried_definition(state: JobState) -> Job | None:
+    """Return the unsaved definition that a trial runs, or None if this is the state of a job."""
+    return msgspec.json.decode(state.trial, type=Job) if state.trial else None
+
+
 def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str, str]]:
     """Yield (field, message) for each field that conflicts with another."""
     if job.is_external:

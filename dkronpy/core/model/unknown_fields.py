@@ -12,6 +12,7 @@ from typing import Any, Final, cast, get_args, get_origin
 from dkronpy.core.model.job import Job
 from dkronpy.core.options import executors, processors
 from dkronpy.core.options.options import FieldProblem, OptionReader, PluginDescription, option_types
+from dkronpy.core.options.script_fields import expand_script, find_script_mistakes
 from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_choice
@@ -46,6 +47,7 @@ _SYNONYMS: Final[Mapping[str, tuple[str, ...]]] = {
     "every": ("interval", "repeat_interval"),
     "level": ("severity", "urgency", "urgent"),
     "command": ("cmd", "script"),
+    "env_file": ("dotenv", "environment_file"),
     "cwd": ("directory", "working_directory"),
     "env": ("environment", "variables"),
     "mem_limit": ("memory",),
@@ -65,7 +67,7 @@ def find_unknown_fields(record: type[Document], data: object, ignored: Collectio
     at the top level."""
     if not isinstance(data, dict):
         return []
-    fields: _Object = data
+    fields: _Object = expand_script(data) if record is Job else data
     names = _inspect_record(record)[0]
     if not fields.keys() <= names:
         fields = {key: fields[key] for key in fields if key in names or key not in ignored}
@@ -141,7 +143,8 @@ def _check_options(job: _Object, top_level: Collection[str]) -> Iterator[FieldPr
     description = _find_executor(executor)
     if isinstance(config, dict) and (not executor or description or _find_executor(as_choice(executor))):
         known = _executor_options(description)
-        yield from _check_keys(config, known, "executor_config.", (), top_level, _hint_other_executors)
+        for field, message in _check_keys(config, known, "executor_config.", (), top_level, _hint_other_executors):
+            yield field, dict(find_script_mistakes(str(executor), config)).get(field, message)
     if isinstance(configs, dict):
         for name, options in cast("_Object", configs).items():
             if isinstance(options, dict) and name in processors.BUILT_IN_PROCESSORS:

@@ -185,7 +185,7 @@ class _Section:
 
     def _suggest_key(self, key: str, keys: Collection[str]) -> str:
         corrected = _KEY_CORRECTIONS.get(key, "")
-        if corrected not in keys and "dkron" in keys and key in _JOB_FIELDS:
+        if corrected not in keys and "dkron" in keys and key in (*_JOB_FIELDS, "script"):
             return f": write dkron: {{{key}: …}}"
         similar = corrected if corrected in keys else suggest_field(key, keys)
         return f": did you mean {similar}?" if similar else ""

@@ -18,7 +18,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 
 _REPLICATED_RESOURCES: Final = frozenset([
     "jobs", "apply", "restore", "untagged", "links", "silences", "take", "calendars", "groups", "settings",
-    "pause", "unpause",
+    "pause", "unpause", "trials",
 ])  # fmt: skip
 """Requests to these resources start runs, or change records that the next copy would overwrite."""
 _LOCAL_REQUEST_PATTERN: Final = re.compile(r"/executions|/records/|^DELETE .*/backfill$")

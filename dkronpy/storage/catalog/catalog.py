@@ -24,6 +24,7 @@ from dkronpy.storage.catalog.writers.idempotency import IdempotencyRecords
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writers.requests import BackfillWriter, LeaderRequestWriter, LinkWriter
 from dkronpy.storage.catalog.writers.secrets import EncryptedRecords, JobSecretWriter, SecretCipher
+from dkronpy.storage.catalog.writers.trials import TrialWriter
 from dkronpy.storage.catalog.writers.users import UserWriter
 from dkronpy.storage.catalog.writing import Now, WriteHooks
 from dkronpy.storage.history.contract import History
@@ -65,6 +66,7 @@ class Catalog:
         self.jobs = JobRecordWriter(store, mirror, now, hooks)
         self.requests = LeaderRequestWriter(store, mirror, now)
         self.idempotency_records = IdempotencyRecords(store, mirror, now)
+        self.trials = TrialWriter(store, mirror, now)
         self.backfills = BackfillWriter(store, mirror, now)
         self.links = LinkWriter(store, mirror, now, self.requests)
         self.controls = ControlWriter(store, mirror, now)

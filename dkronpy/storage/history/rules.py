@@ -13,6 +13,7 @@ from functools import lru_cache
 import msgspec
 
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, RetentionPolicy
 
@@ -92,7 +93,7 @@ def is_deleted_until(execution: Execution, until: TimeNs) -> bool:
 def day_contribution(execution: Execution) -> tuple[str, int, int] | None:
     """Return what the execution adds to its UTC day, as (YYYY-MM-DD, successes, failures), or None."""
     state = execution.state
-    if not (state.is_final and state.may_have_run) or execution.finished is None:
+    if not (state.is_final and state.may_have_run) or execution.finished is None or is_trial(execution.job):
         return None
     success = execution.success
     return _format_day(execution.finished // DAY), int(success), int(not success)

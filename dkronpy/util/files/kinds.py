@@ -27,6 +27,7 @@ _HINTS_BY_KEY: Final = {
     "job_groups": "a configuration of dsari: use dkron import dsari with its directory",
 }
 """Top-level keys that jobs don't have, and that therefore identify another kind of file."""
+_INTERPRETER_PATTERN: Final = re.compile(r"#!.*\b(\w*sh|python[\d.]*|perl|ruby|node|uv)\b")
 _YAML_KEY_PATTERN: Final = re.compile(r"^(- )?[\w-]+:(\s|$)", re.MULTILINE)
 
 
@@ -52,6 +53,8 @@ def kind_of_bytes(head: bytes, name: str) -> str:
 
 def kind_of_text(text: str, name: str) -> str:
     """Return what a text file is and which command reads it, or "" if it may be YAML or JSON."""
+    if not name.endswith((".yml", ".yaml")) and _INTERPRETER_PATTERN.match(text):
+        return f"a script: use dkron job create NAME --script {name}"
     lines = text[:10_000].splitlines()
     # Comments and a crontab's variables can come first.
     first = next((line.strip() for line in lines if line.strip() and not re.match(r"\s*(#|;|\w+\s*=)", line)), "")

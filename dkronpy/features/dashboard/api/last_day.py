@@ -14,6 +14,7 @@ from dkronpy.api.base.access import PerVisibility, Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 from dkronpy.storage.catalog.mirror import RecordChange
 from dkronpy.storage.history.contract import ExecutionQuery
@@ -176,6 +177,8 @@ class LastDayCounter(ContextUser):
     def _count_end(self, execution: Execution, deleted_until: TimeNs | None) -> None:
         """Count a finished execution. If it was due up to `deleted_until`, it belongs to a deleted job of the same
         name, so it is not a problem of the current job."""
+        if is_trial(execution.job):
+            return
         if execution.success and (due := self._minute_at(execution.group)) is not None:
             due.due_success += 1
         end = _end_time(execution)

@@ -17,6 +17,7 @@ from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ContextUser
 from dkronpy.api.base.schemas import Timestamp
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND, DurationNs, TimeNs
 from dkronpy.features.dashboard.api.last_day import LastDayCounters
@@ -85,6 +86,10 @@ class PeriodCounter(ContextUser):
         await asyncio.shield(last_day.start_loading())
         step, buckets = period.buckets()
         columns: dict[str, Any] = {name: await self._count_buckets(name, jobs, period) for name in RESULT_STATES}
+        if jobs is None and (trials := frozenset(filter(is_trial, self._mirror.states))):
+            for name, totals in columns.items():
+                tried = await self._count_buckets(name, trials, period)
+                columns[name] = [max(total - count, 0) for total, count in zip(totals, tried, strict=True)]
         if any(columns["skipped"]) and (shadows := self._find_shadows(period, visibility)):
             counts = zip(columns["skipped"], buckets, strict=True)
             columns["skipped"] = await asyncio.gather(*(self._subtract_shadows(shadows, *count) for count in counts))

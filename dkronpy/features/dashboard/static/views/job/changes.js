@@ -2,6 +2,7 @@
 import { html, useState } from '../../lib.js';
 import { ask, get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
+import { personOf } from '../../core/person.js';
 import { go, href } from '../../core/router.js';
 import { relative, show } from '../../core/time.js';
 import { Difference, differences } from '../../parts/difference.js';
@@ -18,7 +19,7 @@ export function JobChanges({ job, name = job.name, missing, allows }) {
   return html`<div class="stack">
     ${missing && html`<p>This job was deleted. You can bring back any of its versions, but not its runs.</p>`}
     <p class="small"><a href=${href(['activity'], { name, kind: 'run' })}>Who ran it, and who ended its runs</a></p>
-    ${data.map((one, index) => html`<${Card} key=${one.at} title="${one.action[0].toUpperCase()}${one.action.slice(1)} by ${one.by}" aside="${show(one.at, 'full', zone)}, ${relative(one.at)}">
+    ${data.map((one, index) => html`<${Card} key=${one.at} title="${one.action[0].toUpperCase()}${one.action.slice(1)} by ${personOf(one.by)}" aside="${show(one.at, 'full', zone)}, ${relative(one.at)}">
       <div class="stack">
         ${one.action === 'changed' && (Object.keys(one.changes).length ? html`<${Difference} changes=${one.changes} />` : html`<p class="muted">The definition stayed the same.</p>`)}
         ${one.job && html`<div class="row version">
@@ -50,7 +51,7 @@ function BringBack({ name, version, now, zone, onClose }) {
     return go(['jobs', name]);
   };
   return html`<${Dialog} title="Bring back the version of ${time}?" onClose=${onClose}>
-    ${!now ? html`<p>This creates the job again.${body.disabled || body.shadow ? '' : ' It runs from its next fire on.'}</p>`
+    ${!now ? html`<p>This creates the job again.${body.disabled || body.shadow ? '' : ' It runs when it is next due.'}</p>`
       : Object.keys(changes).length ? html`<${Difference} changes=${changes} />` : html`<p>The job has not changed since then.</p>`}
     ${source && html`<p class="tone-warn">This job comes from ${source} on the servers. Bringing back a version takes the job over: the directory no longer changes it.</p>`}
     ${current.error && html`<${Failure} error=${current.error} />`}

@@ -3,8 +3,9 @@ import { html } from '../../lib.js';
 import { get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
+import { targetWords } from '../../core/targets.js';
 import { relative, span, homeOf } from '../../core/time.js';
-import { Command, TITLES } from '../../parts/command.js';
+import { Command, scriptOf, TITLES } from '../../parts/command.js';
 import { Fires } from '../../parts/fires.js';
 import { ScheduleText } from '../../parts/jobs-table.js';
 import { Card, Empty, Facts, Failure, LONG_TITLE } from '../../parts/page.js';
@@ -26,6 +27,7 @@ export function JobSummary({ job, beat, allows }) {
       <div class="stack">
         <${Notes} job=${job} />
         <${Card} title="Summary"><${JobFacts} job=${job} /><//>
+        ${scriptOf(job) && html`<${Card} title="Script"><pre class="script-text" tabindex="0">${scriptOf(job)}</pre><//>`}
       </div>
       <div class="stack">
         <${JobWaiting} job=${job} beat=${beat} allows=${allows} />
@@ -68,13 +70,14 @@ function JobFacts({ job }) {
     ['Time zone', job.timezone || (fires && `${homeOf(job)}, the cluster’s`)],
     ['After', job.depends_on && `${job.depends_on.require} of ${job.depends_on.parents.map((parent) => `${parent.job} (${parent.on})`).join(', ')}, within ${job.depends_on.window}`],
     ['Executor', elsewhere ? 'none: the job runs elsewhere, and its hosts report it' : job.executor !== 'shell' && job.executor],
-    [TITLES[job.executor] ?? 'Options', !elsewhere && html`<${Command} job=${job} />`],
-    ['Nodes', !elsewhere && (Object.keys(job.tags ?? {}).length ? pairs(job.tags) : 'all nodes')],
+    [TITLES[job.executor] ?? 'Options', !elsewhere && !scriptOf(job) && html`<${Command} job=${job} />`],
+    ['Variables from', job.executor_config?.env_file && html`<code>${job.executor_config.env_file}</code>`],
+    ['Runs on', !elsewhere && targetWords(job.tags)],
     ['Overlap', !elsewhere && OVERLAPS[job.concurrency || 'allow']],
     ['Groups', job.concurrency_groups.length > 0 && html`<a href=${href(['groups'])}>${job.concurrency_groups.join(', ')}</a>`],
     ['Retries', job.retries ? `${job.retries}, first after ${job.retry.initial}, on ${job.retry.on === 'any' ? 'any node' : 'the same node'}` : ''],
-    ['Catch-up', !elsewhere && `${job.catchup.policy}, within ${job.catchup.window}`],
-    ['Grace', (elsewhere || job.grace !== '1m') && job.grace],
+    ['Catch-up', !elsewhere && catchUpWords(job.catchup)],
+    ['Late after', (elsewhere || job.grace !== '1m') && job.grace],
     ['Expected', job.expected !== '0s' && `at most ${job.expected}`],
     ['Calendars', job.calendars.join(', ')],
     ['Blackouts', job.blackouts.length || ''],
@@ -87,6 +90,10 @@ function JobFacts({ job }) {
   ]} />`;
 }
 
+function catchUpWords({ policy, window }) {
+  return policy === 'none' ? 'late runs don’t start' : `${policy === 'all' ? 'runs' : 'the newest run'} may start up to ${window} late`;
+}
+
 /** How often something happened, and when it last did; '' if it never did. */
 function tally(count, last) {
   return count ? `${count === 1 ? 'once' : `${count.toLocaleString('en')} times, last`} ${relative(last)}` : '';
@@ -96,9 +103,9 @@ function NextFires({ job }) {
   const { data, error } = useLoad((signal) => get(jobPath(job.name, 'next'), { count: 4 }, { signal }), [job.name, job.next, job.updated_at]);
   const says = data?.description ?? '';
   const timed = /\d:\d\d/.test(says) && !says.includes(homeOf(job)); // a time of day means nothing without its zone
-  return html`<${Card} title="Next fires" aside=${timed ? `${says} in ${homeOf(job)}` : says}>
+  return html`<${Card} title="Next runs" aside=${timed ? `${says} in ${homeOf(job)}` : says}>
     ${error && html`<${Failure} error=${error} />`}
-    ${data && data.fires.length === 0 && html`<${Empty}>${job.parent_job || job.depends_on ? 'It runs after its parents.' : job.disabled ? 'The job is disabled.' : job.schedule === '@manually' && !job.schedules.length ? 'It only runs when someone starts it.' : 'No more fires.'}<//>`}
+    ${data && data.fires.length === 0 && html`<${Empty}>${job.parent_job || job.depends_on ? 'It runs after its parents.' : job.disabled ? 'The job is disabled.' : job.schedule === '@manually' && !job.schedules.length ? 'It only runs when someone starts it.' : 'No more runs.'}<//>`}
     ${data && html`<${Fires} fires=${data.fires} job=${job} />`}
   <//>`;
 }

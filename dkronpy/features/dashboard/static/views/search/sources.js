@@ -10,19 +10,22 @@ import { dueOf } from '../../parts/runs.js';
 import { audienceOf, iconOfView } from '../../parts/saved-views.js';
 import { JobStatus, State } from '../../parts/state.js';
 import { VIEWS } from '../index.js';
-import { generalActions, jobActions, mayOpen, nodeActions, VERBS } from './actions.js';
+import { generalActions, jobActions, mayOpen, nodeActions, verbOf, VERBS } from './actions.js';
 import { excerpt, matching, RANK, rankOf, wordsOf } from './words.js';
 
 const MOST = 5; // results of a kind
 
 // ---- What comes at once
 
-const pages = () => VIEWS.filter(({ name }) => mayOpen(name)).map(({ name, title, icon }) => ({ title, icon, href: href(name === 'overview' ? [] : [name]) }));
+const tabsOf = ({ title, tabs = [] }) => tabs.map((tab) => ({ ...tab, detail: title, also: title }));
+
+const pages = (all) => all.filter(({ name }) => mayOpen(name))
+  .map(({ name, title, icon, detail, also }) => ({ title, icon, detail, also, href: href(name === 'overview' ? [] : [name]) }));
 
 const views = () => savedViews.value.map((view) => ({ title: view.name, icon: iconOfView(view), detail: audienceOf(view), href: view.address }));
 
 /** What is offered before anything is typed. */
-export const offers = () => [{ title: 'Saved views', results: views() }, { title: 'Pages', results: pages() }, { title: 'Actions', results: generalActions() }];
+export const offers = () => [{ title: 'Saved views', results: views() }, { title: 'Pages', results: pages(VIEWS) }, { title: 'Actions', results: generalActions() }];
 
 /**
  * {groups, job, error}: the groups with the best first, the name of the job that is probably meant, and why something is missing.
@@ -36,7 +39,7 @@ export async function quickResults(text, nodes, signal) {
   const groups = [
     { title: 'Run', results: runs },
     { title: 'Saved views', results: matching(views(), words).slice(0, MOST) },
-    { title: 'Pages', results: matching(pages(), words) },
+    { title: 'Pages', results: matching(pages([...VIEWS, ...VIEWS.flatMap(tabsOf)]), words) },
     { title: 'Jobs', results: jobs.results },
     { title: 'Nodes', results: matching(members.map(nodeResult), words).slice(0, MOST) },
     { title: 'Actions', results: actions },
@@ -64,15 +67,16 @@ function jobResult(job, words) {
   const { name, displayname, owner, executor_config: config, tags, metadata } = job;
   const rank = rankOfJob(job, words);
   const entries = Object.entries({ ...tags, ...metadata }).map((entry) => entry.join('='));
-  const others = [`owned by ${owner}`, ...(config?.command ?? '').split('\n'), config?.url ?? '', ...entries];
+  const others = [`owned by ${owner}`, ...(config?.script || config?.command || '').split('\n'), config?.env_file ?? '', config?.url ?? '', ...entries];
   const detail = (rank === RANK.elsewhere && excerpt(others, words)) || [displayname !== name && displayname, owner].filter(Boolean).join(' · ');
   return { title: name, icon: 'jobs', detail, rank, state: html`<${JobStatus} job=${job} />`, href: href(['jobs', name]) };
 }
 
 /** The actions for words such as "run backup". */
 async function askedActions(words, signal) {
-  const verb = words.find((word) => VERBS.includes(word));
-  const rest = words.toSpliced(words.indexOf(verb), 1);
+  const place = words.findIndex(verbOf);
+  const verb = verbOf(words[place]);
+  const rest = words.toSpliced(place, 1);
   if (!verb || !rest.length || !may('run')) return [];
   const jobs = await get('search', { search: rest.join(' '), limit: MOST }, { signal });
   const actions = await Promise.all(jobs.filter((job) => rankOfJob(job, rest) < RANK.elsewhere).map((job) => jobActions(job, [verb], signal)));

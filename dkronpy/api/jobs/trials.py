@@ -1,0 +1,76 @@
+"""POST /v1/trials: runs a definition once, without saving it."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from aiohttp.web import Request
+
+from dkronpy.api.base.access import author_of, raise_refusals
+from dkronpy.api.base.describe import JsonObject, object_of, schema_ref
+from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.responses import FieldErrorSchema, HttpError, JsonResponse, respond
+from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.schemas import JOB_FIELDS, Int64, RunId
+from dkronpy.api.jobs.audit_log import audited_values
+from dkronpy.api.jobs.placement import candidates_of, refusal_warnings
+from dkronpy.api.jobs.routes import job_validator
+from dkronpy.api.jobs.validation import find_outdated_servers, find_warnings, name_in
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.records import IdempotentRequest
+from dkronpy.core.model.requests import parse_trigger, to_trigger
+from dkronpy.core.model.unknown_fields import find_unknown_fields
+from dkronpy.storage.catalog.chains import get_job_definition
+from dkronpy.storage.catalog.writing import check_startable
+
+_RELEASES_WITHOUT_TRIALS: Final = ("0.1.0", "0.2.0", "0.3.0")
+_VALUES: Final = {"type": "object", "nullable": True, "description": "Values of the job's parameters."}
+_BODY: Final = {"allOf": [schema_ref("JobDefinition"), object_of(values=_VALUES)]}
+_TrialBody = Annotated[JsonObject, InBody(_BODY, required=True)]
+
+
+class TrialSchema(msgspec.Struct, frozen=True):
+    """A single run of an unsaved job."""
+
+    job_name: str
+    """A temporary name, for the routes that read a run, read an execution or its output, and kill it."""
+    group: Int64
+    run_id: RunId
+    warnings: list[FieldErrorSchema]
+
+
+class TrialRoutes(ContextResource, tag="jobs"):
+    def _replay(self, request: Request, replayed: IdempotentRequest) -> JsonResponse[TrialSchema]:
+        return respond(request, TrialSchema(replayed.job, int(replayed.id), replayed.id, []), status=201)
+
+    @route("POST /v1/trials", Permission.EDIT, status=201, errors=[409], replay=_replay)
+    async def try_job(self, request: Request, data: _TrialBody) -> JsonResponse[TrialSchema]:
+        """Run a job once on one of its nodes, without saving it. Your roles must allow you to save it.
+
+        The job needs no schedule. The run has no retries, starts no dependents, notifies nobody, and is not counted. It
+        is skipped if the job's `concurrency` or groups would make it wait, and killed after an hour. Its result is
+        deleted 10 minutes after its end."""
+        stored = self._visibility_of(request).jobs.get(name_in(data) or "")
+        scope = self._context.scope(request)
+        validate = job_validator(self._context, request, scope, None if stored is None else stored.value)
+        job = validate({**data, "schedule": data.get("schedule") or "@manually"})
+        raise_refusals(scope.refusals(get_job_definition(self._mirror, job.name), job))
+        spec = parse_trigger({"type": "trial", "parameters": data.get("values")})
+        usable = self._context.usable_secrets(request)
+        trigger = to_trigger(spec, job.parameters, now=self._now(), by=author_of(request), usable_secrets=usable)
+        self._check_can_run(job)
+        name, group = await self._catalog.trials.start(job, trigger, audited_values(job))
+        warnings = [*find_unknown_fields(Job, data, (*JOB_FIELDS, "values")), *find_warnings(job)]
+        trial = TrialSchema(name, group, str(group), [FieldErrorSchema(*each) for each in warnings])
+        return respond(request, trial, status=201)
+
+    def _check_can_run(self, job: Job) -> None:
+        check_startable(job)
+        if names := find_outdated_servers(self._cluster.members(), _RELEASES_WITHOUT_TRIALS):
+            raise HttpError(409, f"servers of an earlier release can't try a job: upgrade {', '.join(names)} first")
+        if not candidates_of(self._services).for_job(job).alive:
+            refusals = [message for _, message in refusal_warnings(self._services)(job)]
+            missing = "no node in service has the job's tags and can run it: change the tags, or start such a node"
+            raise HttpError(409, refusals[0] if refusals else missing)

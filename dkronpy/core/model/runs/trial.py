@@ -1,0 +1,23 @@
+"""A trial is a single run of a definition that is not saved.
+
+It is stored like the last run of a deleted job with a made-up name: there is a trigger, and a state that holds the
+definition and waits to be purged. Since no job has that name, the run gets no retries, counters, alerts, reports or
+dependents."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from dkronpy.core.values.fields import MAX_NAME_CHARS
+
+_MARK: Final = "~try-"
+"""No job's name can contain this."""
+
+
+def trial_name(job: str, unique: str) -> str:
+    suffix = _MARK + unique
+    return job[: MAX_NAME_CHARS - len(suffix)] + suffix
+
+
+def is_trial(name: str) -> bool:
+    return _MARK in name

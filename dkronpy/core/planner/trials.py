@@ -1,0 +1,61 @@
+"""Starts trials, which are single runs of unsaved definitions (`core/model/runs/trial.py`), and ends forgotten ones."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import Final
+
+from dkronpy.core.model.job import Job, tried_definition
+from dkronpy.core.model.parameter import with_defaults
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
+from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
+from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting import find_blocker, launch_run
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import HOUR, MINUTE, TimeNs
+
+MAX_START_DELAY_NS: Final = MINUTE
+"""Nobody waits any longer for a trial that is older, such as one from a backup."""
+MAX_TRIAL_DURATION_NS: Final = HOUR
+
+
+def plan_trials(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """This must come before `start_triggers`, which would drop a trial's trigger because it has no job."""
+    for name in scheduler.purging:
+        state = scheduler.state(name)
+        if not state.trial:
+            continue
+        group = state.purge
+        if (name, group) in scheduler.triggers and step.has_room(2) and (job := tried_definition(state)):
+            _start(scheduler, step, job, name, group, now)
+        for execution in scheduler.runs.executions_in_flight(name):
+            scheduler.purging[name] = max(now, group)  # The result is kept for a while from the run's end on.
+            if now - group > MAX_TRIAL_DURATION_NS:
+                scheduler.request_kill(execution.key, "the time limit of trials")
+
+
+def _start(scheduler: SchedulerState, step: Step, job: Job, name: str, group: int, now: TimeNs) -> None:
+    """Start the trial on one node, or record why it can't start now. It never waits."""
+    record = scheduler.triggers.pop((name, group))
+    step.triggers[name, group] = None
+    env = with_defaults(job.parameters, record.env)
+    template = Execution(name, group, trigger=record.kind, fire=record.at, decided=now, env=env, origin=record.origin)
+    matches = dataclasses.replace(scheduler.candidates.for_job(job), limit=1)
+    nodes = matches.pick(scheduler.rng, scheduler.deprioritized_nodes(job.name))
+    if scheduler.hold.active or scheduler.is_from_trial_restore(record.at):
+        blocker = Blocker(Reason.PAUSED)
+    elif now - record.at > MAX_START_DELAY_NS:
+        blocker = Blocker(Reason.CANCELLED, "no leader could start it in time")
+    elif not nodes:
+        blocker = Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing))
+    else:
+        blocker = find_blocker(scheduler, job, new=False)
+    if blocker is None:
+        launch_run(scheduler, step, job, template, nodes)
+        return
+    result = blocker.apply_to(template, ExecutionState.SKIPPED, finished=now)
+    run = Run([result])
+    scheduler.add_run(run)
+    step.put_run(run)
+    step.results.append((result, None))

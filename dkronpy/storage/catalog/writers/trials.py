@@ -1,0 +1,33 @@
+"""Requests trials, which are single runs of unsaved definitions (`core/model/runs/trial.py`)."""
+
+from __future__ import annotations
+
+import secrets
+
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
+from dkronpy.core.model.runs.trial import trial_name
+from dkronpy.core.values.differences import FieldValues
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.writing import Writer
+from dkronpy.storage.store.contract import Guard, Put
+
+
+class TrialWriter(Writer):
+    async def start(self, job: Job, trigger: TriggerRecord, audited: FieldValues) -> tuple[str, int]:
+        """Request a trial, and return its name and group. The audit log keeps the `audited` values of the job."""
+        group = trigger.at
+        state = JobState(purge=group, kept=True, trial=encode(job).decode())
+        while True:
+            name = trial_name(job.name, secrets.token_hex(4))
+            detail = f"tried without saving, as {name}"
+            operations = [
+                Put(self._keys.state(name), encode(state)),
+                Put(self._keys.trigger(name, group), encode(trigger)),
+                self._audit(trigger.by, AuditAction.RAN, ObjectKind.RUN, job.name, detail=detail, new=audited),
+            ]
+            guards = [Guard(self._keys.state(name), 0)]
+            if await self._commit(guards, operations, IdempotentRequest(name, str(group))) is not None:
+                return name, group
