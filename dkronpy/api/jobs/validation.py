@@ -150,8 +150,11 @@ def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bo
     excused = restoring or (tolerant and not job.executor_config)
     if excused and (not job.executor or executors.find_executor(job.executor)):
         return []
+    # Beside a command, they are only warnings, because releases up to 0.3.0 accepted that.
     mistakes = [*find_script_mistakes(job.executor, job.executor_config)]
-    return mistakes or executors.check_executor_config(job.executor, job.executor_config)
+    if mistakes and not job.executor_config.get("command"):
+        return mistakes
+    return executors.check_executor_config(job.executor, job.executor_config)
 
 
 def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:

@@ -144,7 +144,7 @@ def _with_script(context: CommandContext, document: FileDocument, folder: str) -
         fix = f"To send it along, replace the command by script_file: {file}"
         context.warn(f"warning: {place}: {file} is a file here, which nodes won't find. {fix}")
     try:
-        return FileDocument(place, embed_script(job, folder))
+        return document._replace(value=embed_script(job, folder))
     except UsageError as error:
         raise UsageError(f"{place}: {error}") from error
 

@@ -44,11 +44,11 @@ def embed_script(job: dict[str, Any], folder: str) -> dict[str, Any]:
     config: dict[str, Any] = {**job["executor_config"]}
     if "script_file" in config:
         path = config.pop("script_file")
-        if "script" in config:
-            raise UsageError("script_file: can't be combined with script: remove one of them")
+        if config.get("script") or config.get("command"):
+            raise UsageError("script_file: can't be combined with a script or a command: remove one of them")
         if not (path and isinstance(path, str)):
             raise UsageError("script_file: must be the path of a file, such as backup.sh")
-    elif not is_file_name(path := config.get("script", "")):
+    elif not is_file_name(path := config.get("script", "")) or config.get("command"):
         return job
     script = read_script(os.path.join(folder or ".", os.path.expanduser(path)))
     return {**job, "executor_config": {**config, "script": script}}

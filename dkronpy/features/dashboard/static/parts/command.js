@@ -3,7 +3,7 @@ import { html } from '../lib.js';
 
 export const TITLES = { shell: 'Command', http: 'Request', external: 'Command' };
 
-export const scriptOf = (job) => (job.executor === 'shell' && job.executor_config?.script) || '';
+export const scriptOf = (job) => (job.executor === 'shell' && !job.executor_config?.command?.trim() && job.executor_config?.script) || '';
 
 /** Options that don't say what a job is about. */
 const MINOR = new Set(['env', 'timeout', 'kill_grace', 'kill_on_shutdown']);
@@ -23,7 +23,7 @@ function lineOf(value) {
 
 function textOf(executor, config) {
   switch (executor) {
-    case 'shell': return config.script?.trimEnd() || (config.command ?? '');
+    case 'shell': return scriptOf({ executor, executor_config: config }) || (config.command ?? '');
     case 'http': return [`${config.method || 'GET'} ${config.url}`, config.body].filter(Boolean).join('\n\n');
     default: return Object.entries(config).filter(([name, value]) => value && !MINOR.has(name)).map(([name, value]) => `${name}=${lineOf(value)}`).join(' ');
   }

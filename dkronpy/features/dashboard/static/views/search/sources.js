@@ -67,7 +67,7 @@ function jobResult(job, words) {
   const { name, displayname, owner, executor_config: config, tags, metadata } = job;
   const rank = rankOfJob(job, words);
   const entries = Object.entries({ ...tags, ...metadata }).map((entry) => entry.join('='));
-  const others = [`owned by ${owner}`, ...(config?.script || config?.command || '').split('\n'), config?.env_file ?? '', config?.url ?? '', ...entries];
+  const others = [`owned by ${owner}`, ...(config?.command || config?.script || '').split('\n'), config?.env_file ?? '', config?.url ?? '', ...entries];
   const detail = (rank === RANK.elsewhere && excerpt(others, words)) || [displayname !== name && displayname, owner].filter(Boolean).join(' · ');
   return { title: name, icon: 'jobs', detail, rank, state: html`<${JobStatus} job=${job} />`, href: href(['jobs', name]) };
 }

@@ -1,0 +1,76 @@
+"""The forms in which the API takes scripts, and who may try an unsaved job."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from aiohttp.test_utils import TestClient
+
+from dkronpy.core.model.nodes.member import Member
+from tests.integration.api.conftest import problem
+from tests.support.agents.api_node import ApiNode
+from tests.support.agents.signed_in import SignedIn
+
+JOB = {"name": "a", "schedule": "@daily"}
+
+
+async def test_a_top_level_script_is_stored_patched_and_found(api: TestClient) -> None:
+    created = await (await api.post("/v1/jobs", json={**JOB, "script": "date\n"})).json()
+    assert (created["executor"], created["executor_config"]) == ("shell", {"script": "date\n"})
+    assert "warnings" not in created
+    patched = await (await api.patch("/v1/jobs/a", json={"script": "export PGPASSWORD=hunter22\npg_dump\n"})).json()
+    assert [warning["field"] for warning in patched["warnings"]] == ["executor_config.script"]
+    (found,) = await (await api.get("/v1/jobs?search=pg_dump&scripts=false")).json()
+    assert found["executor_config"] == {}
+
+
+@pytest.mark.parametrize(
+    ("fields", "option", "fix"),
+    [
+        ({"script": "./backup.sh"}, "script", "dkron apply"),
+        ({"script_file": "backup.sh"}, "script_file", "dkron apply"),
+        ({"script": "date", "executor": "docker", "executor_config": {"image": "a"}}, "script", "shell to true"),
+    ],
+)
+async def test_a_wrong_guess_gets_the_fix(api: TestClient, fields: dict[str, Any], option: str, fix: str) -> None:
+    field = f"executor_config.{option}"
+    assert fix in await problem(await api.post("/v1/jobs", json=JOB | fields), 400, field)
+    assert fix in await problem(await api.post("/v1/apply", json={"jobs": [JOB | fields]}), 400, f"jobs.0.{field}")
+
+
+async def test_roles_apply_to_a_trial_as_to_the_saved_job(signed_in: SignedIn) -> None:
+    await signed_in.role("ours", level="editor", jobs=["a", "taken"], owners=["ann"], users=["ann"])
+    await signed_in.role("theirs", level="editor", owners=["bob"])
+    await signed_in.job("taken", owner="bob")
+    ann, bob = await signed_in.token("ann", "ours"), await signed_in.token("bob", "theirs")
+    runner = await signed_in.token("runner", "runner")
+    job = {"name": "a", "owner": "ann", "script": "whoami", "executor_config": {"su": "ann", "env": "A=private"}}
+
+    await problem(await runner.post("/v1/trials", json=job), 403)
+    await problem(await ann.post("/v1/trials", json={**job, "executor_config": {}}), 403, "executor_config.su")
+    await problem(await ann.post("/v1/trials", json={**job, "name": "taken"}), 403, "name")
+    with_secret = {**job, "executor_config": {"su": "ann", "env": {"A": "{{secret: b}}"}}}
+    await problem(await ann.post("/v1/trials", json=with_secret), 400)
+
+    trial = await (await ann.post("/v1/trials", json=job)).json()
+    path = f"/v1/jobs/{trial['job_name']}/runs/{trial['run_id']}"
+    assert (await (await ann.get(path)).json())["state"] == "waiting"
+    await problem(await bob.get(path), 404)
+    (event,) = (each.value for each in signed_in.node.mirror.audit_events.values() if each.value.action == "ran")
+    values = {change.field: change.new for change in event.changes}
+    assert (event.by, values["executor_config.script"], values["executor_config.env.A"]) == ("ann", "whoami", "***")
+
+
+async def test_a_repeated_request_starts_one_trial(api: TestClient, node: ApiNode) -> None:
+    request: dict[str, Any] = {"json": {**JOB, "script": "date"}, "headers": {"Idempotency-Key": "once"}}
+    first, second = [await (await api.post("/v1/trials", **request)).json() for _ in range(2)]
+    assert (first, len(node.mirror.triggers)) == (second, 1)
+
+
+async def test_a_trial_that_cannot_run_is_refused(api: TestClient, node: ApiNode) -> None:
+    job = {**JOB, "executor": "shell", "executor_config": {"command": "date"}}
+    assert "tags" in await problem(await api.post("/v1/trials", json={**job, "tags": {"no": "where"}}), 409)
+    node.cluster.others = [Member("old", "127.0.0.1", 1, {"dkron_server": "true", "dkron_version": "0.3.0"})]
+    assert "upgrade old" in await problem(await api.post("/v1/trials", json=job), 409)
+    assert not node.mirror.states

@@ -1,0 +1,77 @@
+"""A trial runs once on one node, and the leader cleans up after it."""
+
+from __future__ import annotations
+
+import random
+
+import msgspec
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory
+from dkronpy.core.model.records import Cursor, TriggerRecord
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
+from dkronpy.core.model.runs.trial import trial_name
+from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import HOUR, MINUTE
+
+NOW = 1_800_000_000_000_000_000
+NAME = trial_name("a", "1")
+JOB = Job("a", 1, schedule="@manually", executor="shell", retries=3, concurrency_groups=("db",))
+
+
+def leader(*trials: str) -> SchedulerState:
+    jobs = {"a": JOB, "child": Job("child", 1, parent_job="a", executor="shell")}
+    snapshot = SchedulerSnapshot(
+        jobs=jobs, states=dict.fromkeys(jobs, JobState(adopted=1)), executions=(), triggers={}, kills={}, edits={},
+        cursor=Cursor(NOW), pause=None,
+    )  # fmt: skip
+    scheduler = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
+    scheduler.spools = {"x": "spool", "y": "spool"}
+    scheduler.members = [Member(node, "127.0.0.1", 1, {}) for node in scheduler.spools]
+    for name in trials:
+        scheduler.inbox.states.append((name, JobState(purge=NOW, kept=True, trial=msgspec.json.encode(JOB).decode())))
+        scheduler.inbox.triggers.append((name, NOW, TriggerRecord(NOW)))
+    return scheduler
+
+
+def step_after(scheduler: SchedulerState, elapsed: int) -> Step:
+    return plan(scheduler, NOW + elapsed, 100) or Step(0)
+
+
+def test_a_forgotten_trial_is_killed_and_purged_without_consequences() -> None:
+    scheduler = leader(NAME)
+    (sent,) = step_after(scheduler, 0).dispatches
+    assert not step_after(scheduler, HOUR).kills
+    assert [kill.key for kill in step_after(scheduler, 2 * HOUR).kills] == [sent.dispatch.key]
+
+    scheduler.inbox.ended.append(ExecutionEnded(sent.dispatch.key, ExecutionState.SUCCESS, NOW, NOW + 2 * HOUR))
+    step = step_after(scheduler, 2 * HOUR)
+    assert not (step.states or step.triggers or step.dispatches)
+
+    scheduler.inbox.archived.append(step.results[0][0])
+    assert not step_after(scheduler, 2 * HOUR + 9 * MINUTE).purge
+    assert [name for name, _ in step_after(scheduler, 2 * HOUR + 10 * MINUTE).purge] == [NAME]
+    scheduler.inbox.purged.append(NAME)
+    assert step_after(scheduler, 3 * HOUR).states == {NAME: None}
+
+
+def test_a_dispatch_that_its_node_never_got_is_sent_again() -> None:
+    scheduler = leader(NAME)
+    (sent,) = step_after(scheduler, 0).dispatches
+    scheduler.inbox.inventories.append((sent.dispatch.node, Inventory("spool", ())))
+    assert step_after(scheduler, 1).dispatches == [sent]
+
+
+def test_a_trial_needs_a_place_in_its_group() -> None:
+    step = step_after(leader(NAME, trial_name("a", "2")), 0)
+    assert (len(step.dispatches), step.results[0][0].reason) == (1, Reason.GROUP_FULL)
+
+
+def test_an_old_request_does_not_run() -> None:
+    step = step_after(leader(NAME), HOUR)
+    assert (step.dispatches, step.results[0][0].state) == ([], ExecutionState.SKIPPED)
