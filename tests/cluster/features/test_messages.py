@@ -25,6 +25,6 @@ def test_a_mail_says_what_to_do_and_lets_its_reader_take_the_failure(make_agent:
         text = server.mails[0].part()
         assert text.startswith("Urgent: extract failed on node1: ssh: connect to host db9")
         assert all(words in text for words in ("Ask the database team.", "publish waits for this.", "can't be reached"))
-        (path,) = re.findall(rf"Take it: {URL}(\S+)", text)
+        (path,) = re.findall(rf"Acknowledge: {URL}(\S+)", text)
         assert agent.call("POST", path).status < 400
         until(lambda: [one["taken"] for one in agent.get("/v1/silences")] == [True], 10, "the failure is taken")

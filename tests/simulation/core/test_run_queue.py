@@ -360,4 +360,4 @@ def test_a_run_that_never_ends_is_an_outage_of_its_job() -> None:
     world.advance(20 * SECOND)
     outage = world.store.states["job"].outage
     assert outage is not None
-    assert str(outage.detail) == Mentions("3 fires … skipped")
+    assert str(outage.detail) == Mentions("3 runs … skipped")

@@ -331,7 +331,7 @@ def test_fires_that_are_skipped_again_and_again_are_reported() -> None:
     world.run(5 * MINUTE)
     assert world.said() == [[("busy", OutageKind.MISSED, False)]]
     detail = world.received[0][1].subjects[0].outage.detail
-    assert re.match(r"3 fires .*skipped.* 3m on n1", detail)
+    assert re.match(r"3 runs .*skipped.* 3m on n1", detail)
 
 
 def test_a_run_that_was_killed_on_request_is_no_news() -> None:

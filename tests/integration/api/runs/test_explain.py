@@ -160,7 +160,7 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
     for at in ("2026-11-18T11:07:20Z", "2026-11-18T11:07:30Z"):
         found = await explain(api, at)
         assert (found["verdict"], found["fire_time"]) == ("missed", at)
-        assert found["explanation"] == Mentions("2 fires … 11:07:30")
+        assert found["explanation"] == Mentions("2 scheduled runs … 11:07:30")
     assert (await explain(api, "2026-11-18T11:07:25Z"))["verdict"] == "no_fire"
 
 

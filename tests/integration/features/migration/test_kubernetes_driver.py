@@ -139,7 +139,7 @@ def test_a_fire_after_its_deadline_is_not_awaited(start: Start) -> None:
     controller.now += 90 * SECOND  # the controller is down
     assert DRIVER.check_cutover([report(controller.now)], active=False) == [CutoverResult("report")]
     controller.change("spec", {"startingDeadlineSeconds": None})
-    assert "its fire of 2026-12-26T05:34:00Z" in DRIVER.check_cutover([report(controller.now)], active=False)[0].waiting
+    assert "its run of 2026-12-26T05:34:00Z" in DRIVER.check_cutover([report(controller.now)], active=False)[0].waiting
 
 
 @pytest.mark.parametrize("active", [False, True])

@@ -18,6 +18,7 @@ const Activity = lazy(() => import('./activity.js'), 'Activity');
 const Calendar = lazy(() => import('./calendars/calendar.js'), 'Calendar');
 const CalendarEditor = lazy(() => import('./editor/calendar.js'), 'CalendarEditor');
 const Calendars = lazy(() => import('./calendars/calendars.js'), 'Calendars');
+const Chain = lazy(() => import('./chain/chain.js'), 'Chain');
 const Channel = lazy(() => import('./editor/channel.js'), 'ChannelEditor');
 const Compare = lazy(() => import('./compare/compare.js'), 'Compare');
 const Comparison = lazy(() => import('./compare/comparison.js'), 'Comparison');
@@ -75,6 +76,7 @@ function found({ path, query }) {
     case 'jobs':
       if (third === 'executions' && fourth) return { component: Execution, props: { job: second, run: fourth.split('-')[0], id: fourth }, key };
       if (third === 'compare' && fourth) return { component: RunComparison, props: { job: second, id: fourth, other: query.with }, key: `${key} ${query.with}` };
+      if (third === 'chain' && fourth) return { component: Chain, props: { job: second, run: fourth }, key };
       if (third === 'runs' && fourth) return { component: Execution, props: { job: second, run: fourth }, key };
       return second ? { component: Job, props: { name: second }, key } : { component: Jobs, props: {}, key };
     case 'new': return { component: Editor, props: { from: query.from, after: query.after }, key: `new ${query.from ?? ''} ${query.after ?? ''}`, need: 'edit' };

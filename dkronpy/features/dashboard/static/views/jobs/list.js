@@ -47,6 +47,6 @@ export function JobList({ filters, onShown }) {
 }
 
 async function fetchPage(query, signal) {
-  const response = await ask('GET', 'jobs', { query, signal });
+  const response = await ask('GET', 'jobs', { query: { ...query, scripts: 'false' }, signal });
   return { jobs: await response.json(), total: Number(response.headers.get('X-Total-Count')) };
 }
