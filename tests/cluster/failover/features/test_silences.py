@@ -28,7 +28,7 @@ def test_neither_a_silence_nor_its_page_is_lost_with_the_leader(make_cluster: Ca
         fail(cluster, "quiet-before")
         fail(cluster, "taken")
         (page,) = until(lambda: about(hook, "taken"), 60, "the failure that is not silenced is told")
-        assert "You have taken" in take(cluster, page["take_url"], "Ann")
+        assert "You have acknowledged" in take(cluster, page["take_url"], "Ann")
 
         cluster.wait_for_leader().kill()
         cluster.wait_for_leader()
