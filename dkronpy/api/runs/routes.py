@@ -154,7 +154,7 @@ class TriggerRoutes(ContextResource, tag="jobs"):
             return respond(request, body, status=202)
         ended = await self._executions.get(key)
         if ended is None or ended.reason != Reason.CANCELLED:
-            raise HttpError(409, "the run started before it could be cancelled: see the job's executions")
+            raise HttpError(409, "the run started before it could be cancelled; if it still ran, it was killed")
         return respond(request, body)
 
     def _list(self, request: Request, names: Container[str]) -> CountedList[TriggerSchema]:

@@ -98,10 +98,11 @@ class LeaderRequestWriter(Writer):
         await self._mirror.wait_until_absent(kind, name)
 
     async def kill(self, execution: ExecutionKey, *, by: str) -> None:
-        """Request the end of an execution in flight. If that is requested already, keep that request."""
+        """Request the end of an execution in flight. A repetition is sent again, in the name of the first."""
         job, group, attempt, node = execution
         audit = self._audit_callback(by, AuditAction.ENDED, ObjectKind.RUN, job, run=execution_id(group, attempt, node))
-        await self._update(self._keys.kill, execution, lambda old: old or KillRecord(self._now(), by), audit)
+        now = self._now()
+        await self._update(self._keys.kill, execution, lambda old: KillRecord(now, old.by if old else by), audit)
 
     async def clear(self, name: str, *, by: str) -> None:
         """Request that a job's history is deleted and its counters reset. Raises JobNotFoundError."""
@@ -129,7 +130,7 @@ class BackfillWriter(Writer):
         changed meanwhile, write nothing and return False. `left_out` counts the fires in the range that are not run."""
         name = job.value.name
         key = self._keys.backfill(name)
-        detail = f"{len(backfill.fires)} fires"
+        detail = f"{len(backfill.fires)} runs"
         audit = self._audit(backfill.by, AuditAction.CREATED, ObjectKind.BACKFILL, name, detail=detail)
         guards = [guard_unchanged(self._keys.job(name), job), guard_unchanged(key, old)]
         effect = IdempotentRequest(name, str(backfill.since), left_out=dict(left_out))
