@@ -28,7 +28,7 @@ export function Graph({ jobs, current }) {
 }
 
 /** Place each job to the right of its parents. `seen` ends the walk in a loop, although the server rejects loops. */
-function placed(jobs) {
+export function placed(jobs) {
   const byName = new Map(jobs.map((job) => [job.name, job]));
   const columns = new Map();
   const column = (name, seen) => {

@@ -69,7 +69,7 @@ export function Job({ name }) {
         crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>${title !== name && ` / ${name}`}`} aside=${html`<div class="row small ${job.silenced ? 'calm' : ''}"><${JobStatus} job=${withLastResult(job, recent.data?.[name])} /><${Marks} job=${job} /></div>`}>
       <${Actions} job=${job} allows=${allows} changed=${soon} />
     <//>
-    ${job.shadow ? html`<div class="notice" role="note">This job is a shadow: its fires are recorded with the nodes on which they would have run. Nothing starts, and nobody is told.</div>`
+    ${job.shadow ? html`<div class="notice" role="note">This job is a shadow: its scheduled runs are only recorded, with the nodes that they would have used. Nothing starts, and nobody is told.</div>`
       : html`<${Bell} job=${job} beat=${beat} mayEdit=${allows('edit')} maySilence=${allows('run')} />`}
     <${TroubleCard} job=${job} />
     ${route.value.query.dialog === 'silence' && allows('run') && html`<${SilenceDialog} kind="jobs" names=${[name]} troubled=${isTroubled(job)} onClose=${() => setQuery({ dialog: '' })} />`}
@@ -98,7 +98,7 @@ function Actions({ job, allows, changed }) {
   const runnable = startsHere(job) && allows('run');
   const needy = job.parameters.some((parameter) => parameter.default === null);
   const remove = async () => {
-    const text = `Delete ${job.name}? This also deletes its runs and their output.${job.source ? ` The job comes from ${job.source} on the servers.` : ''}`;
+    const text = `Delete ${job.name}? This also deletes its runs and their output.${job.running > job.waiting ? ' A run in progress continues: to stop it, choose End before you delete the job.' : ''}${job.source ? ` The job comes from ${job.source} on the servers.` : ''}`;
     if (!(await confirm('Delete the job', text, { action: 'Delete', danger: true }))) return;
     if (await attempt(() => ask('DELETE', path, { query: job.source ? { take: 'true' } : {} }), `${job.name} was deleted.`)) go(['jobs']);
   };
@@ -108,6 +108,7 @@ function Actions({ job, allows, changed }) {
       <button type="button" class="button" onClick=${() => openDialog(true)}>Run with options…</button>`}
     ${job.executor !== 'external' && allows('run') && job.running > 0 && html`<button type="button" class="button" onClick=${() => endAfterAsking(job)}><${Icon} name="stop" />End</button>`}
     ${allows('edit') && html`<a class="button" href=${href(['edit', job.name])}><${Icon} name="pencil" />Edit</a>`}
+    ${may('edit') && html`<a class="button" href=${href(['new'], { after: job.name })}><${Icon} name="plus" />Add a step after this one</a>`}
     ${may('edit') && html`<${Menu} label="More">
       ${allows('edit') && html`<button type="button" onClick=${() => turn(job)}><${Icon} name="power" />${job.disabled ? 'Enable' : 'Disable'}</button>`}
       <a href=${href(['new'], { from: job.name })}><${Icon} name="copy" />Clone</a>

@@ -4,10 +4,12 @@ import { useAccess } from '../../core/access.js';
 import { get, jobPath, post } from '../../core/api.js';
 import { overview, useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
+import { personOf } from '../../core/person.js';
 import { replace } from '../../core/router.js';
 import { OutputPanel } from '../../output/panel.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
+import { lazy } from '../../parts/lazy.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { runAgain } from '../../parts/run-job.js';
 import { dueOf, RunList, timeLeft } from '../../parts/runs.js';
@@ -17,6 +19,8 @@ import { Beside, useEarlier } from './beside.js';
 import { Crumbs, ExecutionDetails, NO_OUTPUT } from './details.js';
 import { RunNotifications } from './notifications.js';
 import { useChanges } from './past.js';
+
+const ChainNote = lazy(() => import('../chain/note.js'), 'ChainNote');
 
 const SHOWN = 100;
 const EVERY = 1000; // ms between two requests while executions end
@@ -53,13 +57,14 @@ export function Execution({ job: name, run: runId, id }) {
     ? 'Waiting: no server leads the cluster, so no run starts.' : 'Starting…'}</p><//>`;
   if (run.id !== id || !allows) return null; // until the address has changed
   const zone = job?.timezone ?? '';
-  const told = [(run.state !== 'killed' || !run.ended_by) && reasonOf(run), run.ended_by && `ended by ${run.ended_by}`, exitOf(run), timeLeft(run, job?.usual_seconds), run.recovered && 'the job works again'];
+  const told = [(run.state !== 'killed' || !run.ended_by) && reasonOf(run), run.ended_by && `ended by ${personOf(run.ended_by)}`, exitOf(run), timeLeft(run, job?.usual_seconds), run.recovered && 'the job works again'];
   const parts = data.executions.slice(0, SHOWN);
   return html`
     <${Heading} title="${title}, ${dueOf(run, zone)}" crumbs=${crumbs}
         aside=${html`<div class="row"><${State} run=${run} retried=${run.attempt > 0 && run.attempt < data.executions[0].attempt} /><span class="muted">${told.filter(Boolean).join('; ')}</span></div>`}>
-      ${allows('run') && job && job.executor !== 'external' && html`<${Actions} run=${run} job=${name} again=${!job.shadow} />`}
+      ${allows('run') && job && job.executor !== 'external' && html`<${Actions} run=${run} job=${name} again=${!job.shadow && !data.executions.some((one) => isOpen(one.state))} />`}
     <//>
+    ${(run.parents.length > 0 || job?.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
     ${job && isTroubled(job) && run.state !== 'success' && (!run.recovered || job.flapping) && html`<${TroubleCard} job=${job} />`}
     <div class="run-page">
       ${run.attempt > 0 && (allows('output') ? html`<${OutputPanel} key=${run.id} path=${jobPath(name, 'executions', run.id)} run=${run} onEnd=${(record) => record && update(record)} />`

@@ -1,0 +1,85 @@
+// Places the steps of a chain. A small chain is drawn as cards from left to right. Any other gets one row for each
+// step, with its lines in lanes beside them like a graph of commits, so that nothing scrolls sideways.
+import { placed } from '../../charts/graph.js';
+
+/**
+ * @typedef {import('./data.js').Step} Step
+ * @typedef {{x: number, y: number}} Point
+ * @typedef {object} Layout
+ * @property {'cards' | 'rows'} kind
+ * @property {number} height
+ * @property {Point[]} points Where each step is: the corner of its card, or its dot.
+ * @property {(point: Point) => Record<string, string>} styleAt
+ * @property {(from: Point, to: Point) => string} pathBetween
+ */
+
+const CARD = { minWidth: 184, maxWidth: 320, height: 84, gapX: 40, gapY: 12, maxRows: 3 };
+const ROW = { height: 40, denseHeight: 28, denseFrom: 14, margin: 16, laneWidth: 16, maxLanesWidth: 96 };
+
+/**
+ * @param {Step[]} steps Each after its parents.
+ * @param {number} width
+ */
+export const layOut = (steps, width) => asCards(steps, width) ?? asRows(steps);
+
+/**
+ * @param {Step[]} steps
+ * @param {number} available
+ * @returns {Layout | null} null if the cards don't fit, or if a line would pass behind one.
+ */
+function asCards(steps, available) {
+  const places = placed(steps.map((step) => ({ name: step.job_name, parents: Object.keys(step.parents).map((job) => ({ job })) })));
+  /** @type {number[]} */
+  const sizes = [];
+  for (const { column, row } of places.values()) sizes[column] = row + 1;
+  const rows = Math.max(...sizes);
+  const width = Math.min(Math.floor((available + CARD.gapX) / sizes.length) - CARD.gapX, CARD.maxWidth);
+  const skipsColumn = steps.some((step) => new Set(Object.keys(step.parents).map((job) => places.get(job).column)).size > 1);
+  if (width < CARD.minWidth || rows > CARD.maxRows || skipsColumn) return null;
+  const pitch = CARD.height + CARD.gapY;
+  return {
+    kind: 'cards',
+    height: rows * pitch - CARD.gapY,
+    points: [...places.values()].map(({ column, row }) => ({ x: column * (width + CARD.gapX), y: (row + (rows - sizes[column]) / 2) * pitch })),
+    styleAt: ({ x, y }) => ({ left: `${x}px`, top: `${y}px`, width: `${width}px`, height: `${CARD.height}px` }),
+    pathBetween(from, to) {
+      const [start, end] = [from.y + CARD.height / 2, to.y + CARD.height / 2];
+      const middle = to.x - CARD.gapX / 2 - 4;
+      return `M${from.x + width} ${start}C${middle} ${start} ${middle} ${end} ${to.x - 8} ${end}h6m-4 -4l4 4l-4 4`;
+    },
+  };
+}
+
+/**
+ * @param {Step[]} steps
+ * @returns {Layout}
+ */
+function asRows(steps) {
+  const lanes = lanesOf(steps);
+  const lastLane = Math.max(...lanes);
+  const laneWidth = Math.min(ROW.laneWidth, ROW.maxLanesWidth / lastLane);
+  const height = steps.length < ROW.denseFrom ? ROW.height : ROW.denseHeight;
+  return {
+    kind: 'rows',
+    height: steps.length * height,
+    points: lanes.map((lane, row) => ({ x: ROW.margin + lane * laneWidth, y: (row + 0.5) * height })),
+    styleAt: () => ({ height: `${height}px`, paddingLeft: `${2 * ROW.margin + lastLane * laneWidth}px` }),
+    pathBetween: (from, to) => `M${from.x} ${from.y}V${to.y - 12}q0 12 ${Math.sign(to.x - from.x) * laneWidth} 12H${to.x}`,
+  };
+}
+
+/**
+ * The lane of each step. A step keeps its lane down to its last dependent, which only continues in it if it is the only one.
+ * @param {Step[]} steps
+ */
+function lanesOf(steps) {
+  /** @type {number[]} The row from which each lane is free. */
+  const freeFrom = [];
+  return steps.map((step, row) => {
+    const free = freeFrom.findIndex((first) => first <= row);
+    const lane = free < 0 ? freeFrom.length : free;
+    const dependents = steps.flatMap((other, index) => (Object.hasOwn(other.parents, step.job_name) ? [index] : []));
+    freeFrom[lane] = dependents.length === 1 ? dependents[0] : Math.max(row, ...dependents) + 1;
+    return lane;
+  });
+}
