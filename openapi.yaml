@@ -4922,6 +4922,44 @@ paths:
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
         '507': {$ref: '#/components/responses/Full'}
+  /v1/trials:
+    post:
+      operationId: tryJob
+      x-needs: edit
+      tags: [jobs]
+      summary: Run a job once on one of its nodes, without saving it. Your roles must allow you to save it.
+      description: The job needs no schedule. The run has no retries, starts no dependents, notifies nobody, and is not counted. It is
+        skipped if the job's `concurrency` or groups would make it wait, and killed after an hour. Its result is deleted 10 minutes after
+        its end.
+      parameters:
+      - {$ref: '#/components/parameters/IdempotencyKey'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              allOf:
+              - {$ref: '#/components/schemas/JobDefinition'}
+              - type: object
+                properties:
+                  values: {type: object, nullable: true, description: Values of the job's parameters.}
+      responses:
+        '201':
+          description: Created.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Trial'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/triggers:
     get:
       operationId: triggers
@@ -9369,6 +9407,18 @@ components:
         killed: {type: integer}
         missed: {type: integer}
         skipped: {type: integer}
+    Trial:
+      type: object
+      description: A single run of an unsaved job.
+      required: [job_name, group, run_id, warnings]
+      properties:
+        job_name: {type: string, description: 'A temporary name, for the routes that read a run, read an execution or its output, and kill
+            it.'}
+        group: {type: integer, format: int64}
+        run_id: {$ref: '#/components/schemas/RunId'}
+        warnings:
+          type: array
+          items: {$ref: '#/components/schemas/FieldError'}
     Trigger:
       type: object
       description: A trigger whose run has not started.

@@ -37,6 +37,7 @@ from dkronpy.api.jobs.restore import RestoreRoutes
 from dkronpy.api.jobs.routes import JobRoutes
 from dkronpy.api.jobs.schedules import HeatmapRoutes, ScheduleRoutes
 from dkronpy.api.jobs.secrets import SecretRoutes
+from dkronpy.api.jobs.trials import TrialRoutes
 from dkronpy.api.openapi import OpenApiRoutes
 from dkronpy.api.runs.backfills import BackfillRoutes
 from dkronpy.api.runs.chains import ChainRoutes
@@ -88,6 +89,7 @@ def create_application(
         AuditLogRoutes(context),
         RestoreRoutes(context),
         ApplyRoutes(context),
+        TrialRoutes(context),
         HealthRoutes(context),
         ClusterRoutes(context),
         PauseRoutes(context),
