@@ -77,6 +77,7 @@ _JOB_SUBCOMMAND_MODULES: Final = (
     "jobs.create",
     "jobs.edit",
     "runs.triggers",
+    "runs.reruns",
     "runs.logs",
     "jobs.apply",
     "runs.backfills",

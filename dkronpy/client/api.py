@@ -150,6 +150,24 @@ class Client:
         response = self._post_once(f"{_job_path(name)}/run", body or None, idempotency_key)
         return int(response["run"]["group"])
 
+    def rerun(
+        self,
+        name: str,
+        run: int | str | None = None,
+        *,
+        nodes: str | Sequence[str] | None = None,
+        parameters: Mapping[str, object] | None = None,
+        dry_run: bool = False,
+        idempotency_key: str | None = None,
+    ) -> shapes.Rerun:
+        """Run a job again with the scheduled time, parameters and environment of `run`, by default of its newest
+        failure that has not been made up for. Return at once; `wait` waits for the end of the result's `run`.
+
+        `nodes` is "failed", "all" or a list of names. Default: the failed nodes, or all if the run succeeded."""
+        path = _job_path(name) if run is None else f"{_job_path(name)}/runs/{_escape(str(run))}"
+        body = {"nodes": nodes, "parameters": dict(parameters or {}), "dry_run": dry_run}
+        return self._post_once(f"{path}/rerun", body, idempotency_key)
+
     def wait(self, job: str, run: int | str, *, timeout: float | None = None) -> shapes.RunResult:
         """Wait until a run, such as the one that `run_job` returned, has ended on all its nodes, including retries.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 from aiohttp.typedefs import Handler
@@ -36,7 +36,7 @@ IDEMPOTENCY_KEY: Final = HttpHeader(
 
 
 def make_idempotent(
-    context: ApiContext, handler: Handler, replay: Callable[[Request, IdempotentRequest], Response]
+    context: ApiContext, handler: Handler, replay: Callable[[Request, IdempotentRequest], Response | Awaitable[Response]]
 ) -> Handler:
     """Return a handler that carries out each request with a key only once, and calls `replay` for its repetitions.
     `handler` must pass an `IdempotentRequest` to the commit that has its effect."""
@@ -57,6 +57,8 @@ def make_idempotent(
             message = "was used for another request: send a new key, or the same method, URL and body"
             raise HttpError(422, f"{HEADER} {message}", [(HEADER, message)])
         response = replay(request, record.deed)
+        if not isinstance(response, Response):
+            response = await response
         response.headers["Idempotent-Replayed"] = "true"
         return response
 

@@ -49,7 +49,7 @@ class route:  # in lower case, because it is a decorator
     """The types of the responses that are neither the handler's result nor a problem document, by status."""
     headers: Collection[HttpHeader] = ()
     """The request headers that the handler reads."""
-    replay: Callable[[Any, web.Request, IdempotentRequest], web.Response] | None = None
+    replay: Callable[[Any, web.Request, IdempotentRequest], web.Response | Awaitable[web.Response]] | None = None
     """The method that responds instead of the handler when a request is repeated with its `Idempotency-Key`."""
     allow_head: bool = True
     operation_id: str = ""

@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import Annotated, Any, Final
 
 import msgspec
-from pydantic import AfterValidator, BeforeValidator, Field
+from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
 from dkronpy.core.model.auth.credentials import find_unusable_secrets
 from dkronpy.core.model.job_state import JobState, JobStatus
@@ -323,6 +323,29 @@ class LinkSpec(TriggerSpec, frozen=True, gc=False, omit_defaults=True):
             raise ValueError("at is not allowed: the run starts when the link is used")
         if self.valid_for < SECOND:
             raise ValueError("valid_for must be at least 1s")
+
+
+def _validate_rerun_nodes(value: Any) -> Any:
+    if value in (None, "failed", "all"):
+        return value
+    if isinstance(value, list) and value and all(isinstance(name, str) and 0 < len(name) < 256 for name in value):
+        return tuple(value)
+    raise ValueError('must be "failed", "all", or a list with the names of nodes')
+
+
+_NODE_NAMES_SCHEMA: Final = {"type": "array", "minItems": 1, "items": {"type": "string", "minLength": 1, "maxLength": 255}}
+_RERUN_NODES_SCHEMA: Final = WithJsonSchema({"oneOf": [{"type": "string", "enum": ["failed", "all"]}, _NODE_NAMES_SCHEMA]})
+
+
+class RerunSpec(Document, frozen=True, gc=False, omit_defaults=True):
+    """A request to repeat a run."""
+
+    nodes: Annotated[Any, AfterValidator(_validate_rerun_nodes), _RERUN_NODES_SCHEMA] = None
+    """`failed`, `all` that the job's tags pick, or names. Default: the failed ones, or all if the run succeeded."""
+    parameters: Annotated[dict[MapKey, Any], Field(max_length=MAX_MAP_ENTRIES)] = {}
+    """Values that replace those of the run, for example because the job's parameters have changed."""
+    dry_run: bool = False
+    """Only say what would run."""
 
 
 def parse_trigger(data: object) -> TriggerSpec:

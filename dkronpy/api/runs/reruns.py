@@ -1,0 +1,200 @@
+"""The routes that run a job again for the scheduled time of an earlier run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from functools import partial
+from typing import Annotated, Final
+
+import msgspec
+from aiohttp.web import Request, Response
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import author_of, check_environment
+from dkronpy.api.base.idempotency import result_gone
+from dkronpy.api.base.parameters import InBody, JobName
+from dkronpy.api.base.responses import HttpError, respond
+from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.schemas import RunId, RunSchema, Timestamp, describe_run
+from dkronpy.api.jobs.placement import candidates_of
+from dkronpy.api.runs.chain_reader import ChainReader
+from dkronpy.api.runs.explain_records import MomentReader
+from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.job import Concurrency, Job
+from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
+from dkronpy.core.model.requests import RerunSpec, TriggerSpec, to_trigger
+from dkronpy.core.model.runs.execution import ExecutionState, Reason, TriggerOrigin
+from dkronpy.core.planner.ancestry.reruns import build_rerun, find_side_parents
+from dkronpy.core.planner.run import Run
+from dkronpy.core.reruns import NodeChoice, RerunError, choose_nodes, rerun_command
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.storage.catalog.chains import get_job_definition
+from dkronpy.storage.catalog.writing import check_startable
+from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.util.plain_text import join_names
+
+MAX_SEARCHED_EXECUTIONS: Final = 20_000
+"""How many of a job's newest executions are searched for a failure, and for the runs that have made up for it."""
+_RELEASES_WITHOUT_RERUNS: Final = ("0.1.", "0.2.", "0.3.")
+
+
+class RerunSchema(msgspec.Struct, frozen=True):
+    """A run that repeats an earlier one."""
+
+    job_name: str
+    run: RunSchema | None
+    """The new run; null after a dry run."""
+    rerun_of: RunId
+    scheduled_time: Timestamp
+    """The time that it works for."""
+    nodes: list[str]
+    """Where it runs. Empty: the job's tags pick the nodes."""
+    other_nodes: list[str]
+    """The nodes whose earlier results still count."""
+    warnings: list[str]
+
+
+_RerunBody = Annotated[RerunSpec, InBody(strict=True)]
+
+
+class RerunRoutes(ContextResource, tag="jobs"):
+    async def _replay(self, request: Request, replayed: IdempotentRequest) -> Response:
+        name = replayed.job
+        group = int(replayed.id)
+        if (trigger := self._mirror.triggers.get((name, group))) is not None:
+            return respond(request, _describe(name, group, trigger.value.origin))
+        if (run := await self._read_run(name, group)) is None or run.origin is None:
+            raise result_gone("its run")
+        return respond(request, _describe(name, group, run.origin))
+
+    @route("POST /v1/jobs/{job}/runs/{run}/rerun", Permission.RUN, errors=[409, 503, 507], replay=_replay)
+    async def rerun(self, request: Request, name: JobName, id: RunInPath, spec: _RerunBody) -> RerunSchema:
+        """Run the job again, with the scheduled time, parameters and environment of a run that has ended.
+
+        The job runs as it is defined now, even if it is disabled. Its dependents follow for the same time."""
+        return await self._start(request, name, id, spec)
+
+    @route("POST /v1/jobs/{job}/rerun", Permission.RUN, errors=[409, 503, 507], replay=_replay)
+    async def rerun_failure(self, request: Request, name: JobName, spec: _RerunBody) -> RerunSchema:
+        """Repeat the job's newest run that failed or was missed, and that no rerun or backfill has made up for."""
+        return await self._start(request, name, None, spec)
+
+    async def _start(self, request: Request, name: str, id: str | None, spec: RerunSpec) -> RerunSchema:
+        while True:
+            guard = await self._catalog.requests.guard_reruns()
+            stored = self._context.require_job(name)
+            check_startable(stored.value)
+            try:
+                record, warnings = await self._plan(request, stored.value, id, spec)
+            except RerunError as error:
+                raise HttpError(409, str(error), [(error.field, str(error))]) from None
+            if spec.dry_run:
+                return _describe(name, None, record.origin, warnings)
+            if (group := await self._catalog.requests.rerun(name, record, guard)) is not None:
+                return _describe(name, group, record.origin, warnings)
+
+    async def _plan(self, request: Request, job: Job, id: str | None, spec: RerunSpec) -> tuple[TriggerRecord, list[str]]:
+        """Return the trigger of the rerun, and warnings. Raises RerunError, HttpError and SpecError."""
+        self._check_servers()
+        named, run = await self._find_runs(job.name, id)
+        if run.succeeded and (spec.nodes == "failed" or (spec.nodes is None and not named.succeeded)):
+            how = "has succeeded" if named.succeeded else f"has been made up for by run {run.group}"
+            raise RerunError("nodes", f"run {named.group} {how}: to repeat it anyway, choose all nodes")
+        names = spec.nodes if isinstance(spec.nodes, tuple) else ()
+        choice = NodeChoice()
+        if names or not (spec.nodes == "all" or run.succeeded):
+            choice = choose_nodes(job, run.node_results(), names, candidates_of(self._services).for_job(job))
+        job_of = partial(get_job_definition, self._mirror)
+        side_runs = await self._read_side_runs(run, find_side_parents(job.name, job_of, self._mirror.dependents))
+        record = build_rerun(run, choice.nodes, side_runs, job_of, now=self._now(), by=author_of(request))
+        env = self._validate_env(request, job, run, record.env, spec)
+        return replace(record, env=env, kept=choice.kept), [*choice.warnings, *self._find_warnings(job, run)]
+
+    def _check_servers(self) -> None:
+        """Refuse a rerun while a server could become the leader that would take it for a request to run now."""
+        servers = (member for member in self._cluster.members() if member.is_server and member.is_alive)
+        if old := sorted(one.name for one in servers if one.tags.get("version", "").startswith(_RELEASES_WITHOUT_RERUNS)):
+            raise RerunError("run", f"servers up to 0.3.0 can't run a job again: upgrade {join_names(old)} first")
+
+    async def _find_runs(self, name: str, id: str | None) -> tuple[Run, Run]:
+        """Return the run that the request means, and the run that did its work last, which may be the same."""
+        # Triggers are read first, because they turn into runs meanwhile.
+        pending = {group: one.value.rerun_of for (job, group), one in self._mirror.triggers.items() if job == name}
+        named = None
+        if id is not None:
+            if parse_run_id(id) in pending:
+                raise _still_running(parse_run_id(id))
+            if (named := await self._read_run(name, parse_run_id(id))) is None:
+                raise HttpError(404, f"{no_run(name, id)}: if it is no longer kept, a backfill can run its time again")
+            if named.first.rerun_of and not named.may_have_run:
+                named = await self._read_run(name, named.first.rerun_of) or named
+        series = await MomentReader(self._context).read_series(name, named.group if named else 0, MAX_SEARCHED_EXECUTIONS)
+        if (named := named or series.newest_open_failure()) is None:
+            raise RerunError("run", f"job {name!r} has no recent failure to make up for: name the run to repeat")
+        runs = [named, *series.repeats_of(named)]
+        originals = {run.first.rerun_of or run.group for run in runs}
+        waiting = [group for group, original in pending.items() if original in originals]
+        if unfinished := waiting or [run.group for run in runs if not run.is_complete]:
+            raise _still_running(unfinished[0])
+        first = named.first
+        if first.count > 1:
+            raise RerunError("run", f"{first.count} runs in a row did not start: use {rerun_command(first)}")
+        if first.scheduled_time > self._now() and not named.may_have_run:
+            raise RerunError("run", f"run {named.group} was planned for a time that has yet to come: trigger it anew")
+        return named, series.latest_of(named)
+
+    async def _read_run(self, name: str, group: int) -> Run | None:
+        executions, _ = await self._executions.newest(ExecutionQuery(job=name, group=group))
+        return Run(executions) if executions else None
+
+    async def _read_side_runs(self, run: Run, jobs: set[str]) -> list[Run]:
+        """Return the runs of these jobs that are in the same chain as `run`, or that its steps were joined with."""
+        if not jobs or (chain := await ChainReader(self._context).read(run.job, run.group)) is None:
+            return []
+        steps = chain.steps.values()
+        keys = {(one.job, one.group) for step in steps for one in step.runs}
+        parents = (parent for step in steps for one in (*step.runs, *step.earlier_runs) for parent in one.origin.parents)
+        keys |= {(parent.job, parent.group) for parent in parents if parent.job not in chain.steps}
+        return [found for job, group in keys if job in jobs and (found := await self._read_run(job, group))]
+
+    def _validate_env(self, request: Request, job: Job, run: Run, env: dict[str, str], spec: RerunSpec) -> dict[str, str]:
+        """Return the rerun's variables, checked against the job's current parameters.
+
+        Whoever may run the job may repeat what a leader has run. But the variables count as the caller's own if the
+        caller changes any, or if the run was imported (it has no epoch), because nobody was checked for those."""
+        env = {name: value for name, value in env.items() if name not in spec.parameters}
+        usable = frozenset(self._mirror.secrets)
+        if spec.parameters or not run.first.epoch:
+            check_environment(request, job, env)
+            usable = self._context.usable_secrets(request)
+        trigger = TriggerSpec(parameters=spec.parameters, env=env)
+        return to_trigger(trigger, job.parameters, now=self._now(), by="", usable_secrets=usable).env
+
+    def _find_warnings(self, job: Job, run: Run) -> Iterator[str]:
+        if lost := [one.node for one in run.last_attempts() if one.state is ExecutionState.LOST]:
+            yield f"the run was lost on {join_names(lost)}, so it may have done its work"
+        if run.first.reason == Reason.SHADOW:
+            yield "the job was a shadow then, so its old scheduler may have done the work"
+        is_busy = any(not one.value.state.is_final for one in self._mirror.executions.get(job.name, {}).values())
+        if is_busy and job.concurrency is not Concurrency.ALLOW:
+            yield f"another run is in flight, so the job's concurrency applies: {job.concurrency}"
+        if (pause := self._context.shown_pause) is not None and pause.is_active and job.name in self._mirror.dependents:
+            yield "scheduling is paused, so the steps after this one will be skipped"
+
+
+def _still_running(group: int) -> RerunError:
+    return RerunError("run", f"run {group} is already doing this work: wait until it has ended, or end it")
+
+
+def _describe(name: str, group: int | None, origin: TriggerOrigin, warnings: Iterable[str] = ()) -> RerunSchema:
+    assert origin.chain is not None, "a rerun always has the time that it works for"
+    return RerunSchema(
+        job_name=name,
+        run=None if group is None else describe_run(group),
+        rerun_of=str(origin.rerun_of),
+        scheduled_time=format_rfc3339(origin.chain.past_time),
+        nodes=list(origin.nodes),
+        other_nodes=sorted(result.node for result in origin.kept),
+        warnings=list(warnings),
+    )

@@ -1,0 +1,68 @@
+"""Implements `dkron job rerun`, which runs a job again for the scheduled time of an earlier run."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from typing import TYPE_CHECKING
+
+from dkronpy.cli.base.context import CommandContext, ExitCode
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, add_repeatable
+from dkronpy.cli.base.terminal import format_time
+from dkronpy.cli.runs.triggers import add_start_options, await_run, request_once
+from dkronpy.util.plain_text import join_names
+
+if TYPE_CHECKING:
+    from dkronpy.client import Rerun
+
+
+def add_commands_to(group: CommandParser) -> None:
+    command = group.add_command("rerun", rerun_job, "run a job again for the time of an earlier run")
+    command.details = (
+        "The job runs as it is defined now, with the scheduled time, parameters and environment of that run, on the "
+        "nodes where it failed. The jobs that depend on it follow for the same time."
+    )
+    command.examples = ["dkron job rerun backup --follow", "dkron job rerun backup 1795246200000000000 --all-nodes"]
+    command.add_argument("name", metavar="JOB")
+    command.add_argument(
+        "id",
+        metavar="RUN",
+        nargs="?",
+        help="the id of a run or of one of its executions (default: the newest failure that has not been made up for)",
+    )
+    nodes = command.add_mutually_exclusive_group()
+    add_flag(nodes, "--all-nodes", "run on all nodes that the job's tags pick")
+    add_repeatable(nodes, "--node", "NODE", "run on this node")
+    add_pairs(command, "--param", "another value for a parameter of the job", "NAME=VALUE")
+    add_flag(command, "--dry-run", "only say for which time and on which nodes it would run")
+    add_start_options(command)
+
+
+def rerun_job(context: CommandContext, arguments: Namespace) -> int:
+    id = arguments.id
+    if id and not id.isdecimal():
+        id = context.client.execution(arguments.name, id, output=False)["run_id"]
+
+    def send(key: str) -> Rerun:
+        return context.client.rerun(
+            arguments.name,
+            id,
+            nodes="all" if arguments.all_nodes else arguments.node,
+            parameters=dict(arguments.param),
+            dry_run=arguments.dry_run,
+            idempotency_key=key,
+        )
+
+    rerun = request_once(arguments, send)
+    for warning in rerun["warnings"]:
+        context.warn(warning)
+    run = rerun["run"]
+    where = join_names(rerun["nodes"]) or "the nodes that its tags pick"
+    plan = f"again for {format_time(rerun['scheduled_time'])} on {where}"
+    if run is None:
+        context.output.print_result(rerun, f"Job {arguments.name} would run {plan}.")
+    elif arguments.follow or arguments.wait:
+        context.warn(f"{arguments.name} runs {plan}")
+        return await_run(context, arguments, run["group"])
+    else:
+        context.output.print_result(rerun, f"Job {arguments.name} will run {plan}, as run {run['run_id']}.")
+    return ExitCode.OK

@@ -1,0 +1,112 @@
+"""Decides which run a rerun repeats, and on which nodes. `planner/ancestry/reruns.py` builds its trigger."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import split_tag_count
+from dkronpy.core.model.runs.execution import Execution, NodeResult
+from dkronpy.core.planner.placement.targeting import MatchingNodes
+from dkronpy.core.planner.run import Run
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import TimeNs
+from dkronpy.util.plain_text import join_names
+
+
+class RerunError(Exception):
+    """A run can't be repeated as requested. `field` is the part of the request that has to change."""
+
+    def __init__(self, field: str, message: str) -> None:
+        super().__init__(message)
+        self.field = field
+
+
+def rerun_command(execution: Execution) -> str:
+    """Return the command that makes up for an execution. A record that stands for several fires needs a backfill."""
+    if execution.count == 1:
+        return f"dkron job rerun {execution.job} {execution.group}"
+    period = f"--from {format_rfc3339(execution.fire)} --to {format_rfc3339(execution.last)}"
+    return f"dkron job backfill {execution.job} {period}"
+
+
+# ---- The runs that do the same work.
+
+
+class RunSeries:
+    """Links a job's runs to those that repeat their work: reruns, backfills, and the steps after either."""
+
+    def __init__(self, runs: Iterable[Run]) -> None:
+        self._runs = sorted(runs, key=lambda run: run.group)
+        self._repeats: dict[TimeNs, list[Run]] = defaultdict(list)
+        for run in self._runs:
+            if run.first.is_for_past:
+                self._repeats[run.first.chain_time].append(run)
+
+    def repeats_of(self, run: Run) -> list[Run]:
+        """Return the later runs that repeat this run's work, oldest first."""
+        # Two triggers can have the same time but other parameters, so a rerun must also name one of these runs.
+        groups = {run.first.rerun_of or run.group}
+        repeats: list[Run] = []
+        for other in self._repeats.get(run.first.chain_time, ()):
+            if other.group > run.group and (not other.first.rerun_of or other.first.rerun_of in groups):
+                groups.add(other.group)
+                repeats.append(other)
+        return repeats
+
+    def latest_of(self, run: Run) -> Run:
+        """Return the run that shows how far this run's work has come. A rerun that was skipped shows nothing."""
+        return next((one for one in reversed(self.repeats_of(run)) if one.may_have_run or not one.first.rerun_of), run)
+
+    def newest_open_failure(self) -> Run | None:
+        """Return the newest run that failed or was missed, and that no later run has made up for."""
+        for run in reversed(self._runs):
+            was_missed = run.first.counts_as_missed and not run.first.rerun_of
+            has_failed = run.is_complete and run.may_have_run and not run.succeeded
+            if (has_failed or was_missed) and not self.latest_of(run).succeeded:
+                return run
+        return None
+
+
+# ---- The nodes of a rerun.
+
+
+class NodeChoice(NamedTuple):
+    """Without `nodes`, the job's tags pick them. `kept` are the results of other nodes that still count."""
+
+    nodes: tuple[str, ...] = ()
+    kept: tuple[NodeResult, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+def choose_nodes(job: Job, results: Sequence[NodeResult], names: Sequence[str], matches: MatchingNodes) -> NodeChoice:
+    """Choose the nodes with these `names`, or else those that failed. If the job's tags have a count, any matching node
+    can stand in for another. Raises RerunError."""
+    if not names and not results:
+        return NodeChoice()
+    has_count = any(split_tag_count(value)[1] is not None for value in job.tags.values())
+    succeeded = [result.node for result in results if result.success]
+    failed = [result.node for result in results if not result.success]
+    if not results and not has_count:  # The run did not start, so every node has yet to do its part.
+        failed = list(matches.alive)
+    wanted = sorted(set(names or failed))
+    nodes = [node for node in wanted if node in matches.alive]
+    unusable = [node for node in wanted if node not in nodes]
+    problem = f"{join_names(unusable)} can't run the job now"
+    if has_count:
+        nodes += [node for node in matches.alive if node not in (*nodes, *succeeded)][: len(unusable)]
+    if not nodes or (names and unusable):
+        fix = f"choose all nodes, or some of {join_names(matches.alive)}" if matches.alive else "start a node that can"
+        raise RerunError("nodes", f"{problem}: {fix}")
+    left_out = [node for node in failed if node not in nodes]
+    if has_count:
+        left_out = left_out[len(set(nodes).difference(failed, succeeded)) :]
+    else:  # A node that has left, or no longer has the job's tags, can never make up for its failure.
+        left_out = [node for node in left_out if node in matches.alive or node in dict(matches.absent)]
+    warnings = [problem] if unusable else []
+    if left_out:
+        warnings.append(f"the run counts as failed until it has also succeeded on {join_names(left_out)}")
+    kept = [result for result in results if result.success and result.node not in nodes]
+    return NodeChoice(tuple(sorted(nodes)), (*kept, *(NodeResult(node, False) for node in left_out)), tuple(warnings))
