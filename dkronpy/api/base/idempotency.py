@@ -36,7 +36,9 @@ IDEMPOTENCY_KEY: Final = HttpHeader(
 
 
 def make_idempotent(
-    context: ApiContext, handler: Handler, replay: Callable[[Request, IdempotentRequest], Response | Awaitable[Response]]
+    context: ApiContext,
+    handler: Handler,
+    replay: Callable[[Request, IdempotentRequest], Response | Awaitable[Response]],
 ) -> Handler:
     """Return a handler that carries out each request with a key only once, and calls `replay` for its repetitions.
     `handler` must pass an `IdempotentRequest` to the commit that has its effect."""

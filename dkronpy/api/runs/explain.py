@@ -130,7 +130,10 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         explainer = _FireExplainer(self._context, job, now, show)
         explanation = explainer.add_triggers(explainer.explain_moment(edits, moment), moment)
         due = moment.fire or (moment.executions[0].fire if moment.executions else None)
-        words = " ".join(filter(None, (f"{show(due or moment.start)}: {explanation.words}.", explanation.details)))
+        repeated = await explainer.explain_repetition(moment)
+        words = " ".join(
+            filter(None, (f"{show(due or moment.start)}: {explanation.words}.", explanation.details, repeated))
+        )
         run = query.run or 0
         if not run and query.at is not None and moment.executions:
             run = moment.run[0].group
@@ -187,6 +190,16 @@ class _FireExplainer(ContextUser):
             return VerdictText(FireVerdict.NO_FIRE, words)
         met = pending_parent_runs(job, state_of(self._mirror, job.name), self._present)
         return VerdictText(FireVerdict.NO_FIRE, words, describe_parent_progress(job.dependency, met, self._show))
+
+    async def explain_repetition(self, moment: JobMoment) -> str:
+        """Say how a later run has repeated the work of one that did not succeed, if any has."""
+        if not moment.executions or (run := Run(moment.run)).succeeded or run.first.count > 1:
+            return ""
+        latest = (await MomentReader(self._context).read_series(run.job, run.group)).latest_of(run)
+        if latest is run:
+            return ""
+        words = explain_run([*latest.executions.values()], self._job, self._context.shown_pause, self._show).words
+        return f"On {self._show(latest.group)}, {words}."
 
     def add_triggers(self, explanation: VerdictText, moment: JobMoment) -> VerdictText:
         """Add the triggers for that time whose runs have not started to an explanation."""

@@ -94,7 +94,9 @@ class RerunRoutes(ContextResource, tag="jobs"):
             if (group := await self._catalog.requests.rerun(name, record, guard)) is not None:
                 return _describe(name, group, record.origin, warnings)
 
-    async def _plan(self, request: Request, job: Job, id: str | None, spec: RerunSpec) -> tuple[TriggerRecord, list[str]]:
+    async def _plan(
+        self, request: Request, job: Job, id: str | None, spec: RerunSpec
+    ) -> tuple[TriggerRecord, list[str]]:
         """Return the trigger of the rerun, and warnings. Raises RerunError, HttpError and SpecError."""
         self._check_servers()
         named, run = await self._find_runs(job.name, id)
@@ -114,7 +116,9 @@ class RerunRoutes(ContextResource, tag="jobs"):
     def _check_servers(self) -> None:
         """Refuse a rerun while a server could become the leader that would take it for a request to run now."""
         servers = (member for member in self._cluster.members() if member.is_server and member.is_alive)
-        if old := sorted(one.name for one in servers if one.tags.get("version", "").startswith(_RELEASES_WITHOUT_RERUNS)):
+        if old := sorted(
+            one.name for one in servers if one.tags.get("version", "").startswith(_RELEASES_WITHOUT_RERUNS)
+        ):
             raise RerunError("run", f"servers up to 0.3.0 can't run a job again: upgrade {join_names(old)} first")
 
     async def _find_runs(self, name: str, id: str | None) -> tuple[Run, Run]:
@@ -129,7 +133,9 @@ class RerunRoutes(ContextResource, tag="jobs"):
                 raise HttpError(404, f"{no_run(name, id)}: if it is no longer kept, a backfill can run its time again")
             if named.first.rerun_of and not named.may_have_run:
                 named = await self._read_run(name, named.first.rerun_of) or named
-        series = await MomentReader(self._context).read_series(name, named.group if named else 0, MAX_SEARCHED_EXECUTIONS)
+        series = await MomentReader(self._context).read_series(
+            name, named.group if named else 0, MAX_SEARCHED_EXECUTIONS
+        )
         if (named := named or series.newest_open_failure()) is None:
             raise RerunError("run", f"job {name!r} has no recent failure to make up for: name the run to repeat")
         runs = [named, *series.repeats_of(named)]
@@ -154,11 +160,15 @@ class RerunRoutes(ContextResource, tag="jobs"):
             return []
         steps = chain.steps.values()
         keys = {(one.job, one.group) for step in steps for one in step.runs}
-        parents = (parent for step in steps for one in (*step.runs, *step.earlier_runs) for parent in one.origin.parents)
+        parents = (
+            parent for step in steps for one in (*step.runs, *step.earlier_runs) for parent in one.origin.parents
+        )
         keys |= {(parent.job, parent.group) for parent in parents if parent.job not in chain.steps}
         return [found for job, group in keys if job in jobs and (found := await self._read_run(job, group))]
 
-    def _validate_env(self, request: Request, job: Job, run: Run, env: dict[str, str], spec: RerunSpec) -> dict[str, str]:
+    def _validate_env(
+        self, request: Request, job: Job, run: Run, env: dict[str, str], spec: RerunSpec
+    ) -> dict[str, str]:
         """Return the rerun's variables, checked against the job's current parameters.
 
         Whoever may run the job may repeat what a leader has run. But the variables count as the caller's own if the

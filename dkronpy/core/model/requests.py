@@ -333,8 +333,14 @@ def _validate_rerun_nodes(value: Any) -> Any:
     raise ValueError('must be "failed", "all", or a list with the names of nodes')
 
 
-_NODE_NAMES_SCHEMA: Final = {"type": "array", "minItems": 1, "items": {"type": "string", "minLength": 1, "maxLength": 255}}
-_RERUN_NODES_SCHEMA: Final = WithJsonSchema({"oneOf": [{"type": "string", "enum": ["failed", "all"]}, _NODE_NAMES_SCHEMA]})
+_NODE_NAMES_SCHEMA: Final = {
+    "type": "array",
+    "minItems": 1,
+    "items": {"type": "string", "minLength": 1, "maxLength": 255},
+}
+_RERUN_NODES_SCHEMA: Final = WithJsonSchema(
+    {"oneOf": [{"type": "string", "enum": ["failed", "all"]}, _NODE_NAMES_SCHEMA]}
+)
 
 
 class RerunSpec(Document, frozen=True, gc=False, omit_defaults=True):

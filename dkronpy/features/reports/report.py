@@ -54,6 +54,9 @@ class DkronReport:
             f"Output: {self._output()}",
             f"Execution group: {execution.group}",
         ]
+        if execution.scheduled_time != execution.fire:
+            label = "Run again for" if execution.rerun_of else "Run for"
+            lines.insert(1, f"{label}: {TemplateTime(execution.scheduled_time)}")
         for one in self.group[:MAX_LISTED_EXECUTIONS]:
             times = f"[Start]: {TemplateTime(one.started)} [End]: {TemplateTime(one.finished)}"
             lines.append(f"\t[Node]: {one.node} {times} [Success]: {_format_success(one)}")

@@ -344,6 +344,10 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
     ),
     "job delete": (("backup",), {("DELETE", "/v1/jobs/backup"): JOB}),
     "job ping": (("backup",), {("GET", "/v1/jobs/backup/ping"): PING}),
+    "job rerun": (
+        ("backup",),
+        {("POST", "/v1/jobs/backup/rerun"): {"run": None, "scheduled_time": FIRES[0], "nodes": [], "warnings": []}},
+    ),
     "job run": (("backup",), {("POST", "/v1/jobs/backup/run"): {"run": {"group": 5}}}),
     "job shadow": (
         ("backup", "--off"),

@@ -89,6 +89,11 @@ class SubjectFacts(msgspec.Struct, frozen=True):
         )
 
     @property
+    def has_failed_for_past(self) -> bool:
+        """Whether the failed run was for a past time, whose work is missing even if the job's newer runs succeed."""
+        return not self.outage.mended_for and any(execution.is_for_past for execution in self.failed_executions)
+
+    @property
     def is_broken(self) -> bool:
         """Whether the subject is a job that does not work or that keeps failing and recovering."""
         return self.outage.concerns_job and self.outage.problem is not OutageKind.UNUSUAL and not self.subject.ended

@@ -50,6 +50,8 @@ class RunInShortSchema(msgspec.Struct, frozen=True, gc=False):
     node_name: str
     attempt: int
     fire_time: schemas.Timestamp | None
+    scheduled_time: schemas.Timestamp | None
+    rerun_of: str
     decided_at: schemas.Timestamp | None
     started_at: schemas.Timestamp | None
     finished_at: schemas.Timestamp | None
@@ -188,6 +190,8 @@ def summarize_run(execution: Execution, usual_seconds: float | UnsetType | None 
         node_name=execution.node,
         attempt=execution.attempt,
         fire_time=schemas.time_or_null(execution.fire),
+        scheduled_time=schemas.time_or_null(execution.scheduled_time),
+        rerun_of=str(execution.rerun_of or ""),
         decided_at=schemas.time_or_null(execution.decided),
         started_at=schemas.time_or_null(execution.started),
         finished_at=schemas.time_or_null(execution.finished),

@@ -1,8 +1,9 @@
 // Runs a job and leads to the output.
-import { jobPath, postOnce } from '../core/api.js';
+import { jobPath, post, postOnce } from '../core/api.js';
 import { go } from '../core/router.js';
 import { show } from '../core/time.js';
-import { attempt, toast } from './dialog.js';
+import { attempt, openDialog, toast } from './dialog.js';
+import { lazy } from './lazy.js';
 
 /** Whether the cluster starts runs of a job. */
 export const startsHere = (job) => job.executor !== 'external' && !job.shadow;
@@ -19,11 +20,36 @@ export function runJob(name, body = {}) {
   });
 }
 
-/** Run the job of an execution again, with the variables that it was given. */
-export const runAgain = ({ job_name: job, env }) => runJob(job, Object.keys(env).length ? { env } : {});
-
 /** Show a run by the answer to its request, or say when it starts. */
 export function showRun(name, { at }, { run }) {
   if (at) toast(`${name} will run on ${show(at)}.`);
   else go(['jobs', name, 'runs', run.run_id]);
+}
+
+// ---- Running again, for the time of an earlier run. Without a `run`, that is the job's newest failure.
+
+export const RerunDialog = lazy(() => import('./rerun-dialog.js'), 'RerunDialog');
+
+const rerunPath = (job, run) => (run ? jobPath(job, 'runs', run, 'rerun') : jobPath(job, 'rerun'));
+
+export const previewRerun = (job, run) => post(rerunPath(job, run), { dry_run: true });
+
+/** Request a rerun and show its page. `leave` is called before the address changes. */
+export async function startRerun(job, run, body = {}, leave = () => {}) {
+  const answer = await postOnce(rerunPath(job, run), body);
+  leave();
+  showRun(job, {}, answer);
+}
+
+const requested = new Set(); // so that a double click makes one request
+
+/** Repeat a run. A dialog comes first if there is a choice of nodes, or something that the user has to know. */
+export async function runAgain({ job_name: job, run_id: run }) {
+  const path = rerunPath(job, run);
+  if (requested.has(path)) return;
+  requested.add(path);
+  const isPlain = await previewRerun(job, run).then((plan) => !plan.other_nodes.length && !plan.warnings.length, () => false); // the dialog shows the error
+  if (isPlain) await attempt(() => startRerun(job, run));
+  else openDialog(RerunDialog, { job, run });
+  requested.delete(path);
 }

@@ -3,7 +3,7 @@ import { html } from '../lib.js';
 import { href } from '../core/router.js';
 import { relative } from '../core/time.js';
 import { Pick } from './pick-runs.js';
-import { dueOf, elapsed, Reason, runHref, runOf, startDelay } from './runs.js';
+import { dueOf, elapsed, pastTimeOf, Reason, runHref, runOf, startDelay } from './runs.js';
 import { State, TRIGGERS } from './state.js';
 
 /** Group executions by run. The last attempts come first. */
@@ -34,6 +34,6 @@ function Row({ run, last, withJob, withDelay, zone, find }) {
     <td class="node short">${run.node_name && html`<a title=${run.node_name} href=${href(['nodes', run.node_name])}>${run.node_name}</a>`}</td>
     <td class="rest"><div class="outcome"><${Reason} run=${run} />
       ${!again && run.attempt > 1 && html`<span class="muted small">attempt ${run.attempt}</span>`}
-      ${!again && run.trigger !== 'schedule' && html`<span class="pill">${TRIGGERS[run.trigger] ?? run.trigger}</span>`}</div></td>
+      ${!again && run.trigger !== 'schedule' && html`<span class="pill">${pastTimeOf(run, zone) || (TRIGGERS[run.trigger] ?? run.trigger)}</span>`}</div></td>
   </tr>`;
 }

@@ -18,6 +18,7 @@ export function RunList({ runs, empty, withJob = true, zone = '', label, current
     <span class="what">
       <a class="opens" aria-current=${run.id === current ? 'true' : undefined} href=${runHref(run)}>${text(run)}</a>
       ${!label && attempts.get(runOf(run)) > 1 && html` <span class="muted">attempt ${run.attempt}</span>`}
+      ${!label && pastTimeOf(run, zone) && html` <span class="muted">${pastTimeOf(run, zone)}</span>`}
       ${run.node_name && html` <span class="muted">on <a href=${href(['nodes', run.node_name])}>${run.node_name}</a></span>`}
       ${!run.attempt && run.fire_time && html` <${Why} job=${run.job_name} at=${run.fire_time} zone=${zone} />`}
       <${Reason} run=${run} />
@@ -34,6 +35,12 @@ export const runHref = (run, query) => href(['jobs', run.job_name, 'executions',
 
 /** When a run was due, or was triggered. */
 export const dueOf = (run, zone) => show(run.fire_time ?? run.decided_at, 'full', zone || zoneOfJob(run.job_name));
+
+/** Says that a run works for an earlier time, such as "again for 24 Dec, 02:30"; else ''. */
+export function pastTimeOf(run, zone) {
+  if (!run.scheduled_time || run.scheduled_time === run.fire_time) return '';
+  return `${run.rerun_of ? 'again for' : 'for'} ${show(run.scheduled_time, 'short', zone || zoneOfJob(run.job_name))}`;
+}
 
 const whenOf = (run) => run.finished_at ?? run.started_at ?? run.decided_at ?? run.fire_time;
 

@@ -1,12 +1,10 @@
 // What the rows of broken and of recovered jobs share.
 import { html } from '../../lib.js';
-import { get, jobPath } from '../../core/api.js';
 import { connection } from '../../core/live.js';
 import { clock } from '../../core/prefs.js';
 import { href } from '../../core/router.js';
 import { dayKey, now, show } from '../../core/time.js';
 import { zoneOfJob } from '../../core/zones.js';
-import { attempt } from '../../parts/dialog.js';
 import { runAgain, runJob } from '../../parts/run-job.js';
 import { runHref } from '../../parts/runs.js';
 import { State } from '../../parts/state.js';
@@ -25,15 +23,13 @@ export function JobName({ one: { job, run, flapping } }) {
   return html`<a class="opens" href=${run ? runHref(run) : href(['jobs', job])}>${job}</a>${flapping && html` <${Flaps} />`}`;
 }
 
-/** Runs the job again with the variables of its bad run, and shows the new one. `runs` are those in progress. */
+/** Repeats the job's bad run, and shows the new one. `runs` are those in progress. */
 export function Again({ one: { job, run, external }, runs, allowed }) {
   const current = runs.find((other) => other.job_name === job);
   if (current) return html`<a class="again" href=${runHref(current)}><${State} run=${current} /></a>`;
   if (!allowed || external || connection.value === 'lost') return null;
-  const again = async () => {
-    const bad = run && (await attempt(() => get(jobPath(job, 'executions', run.id), { output_size_limit: 1 })));
-    if (bad) await runAgain(bad);
-    else if (!run) await runJob(job);
-  };
-  return html`<button type="button" class="button again" aria-label="Run again: ${job}" onClick=${again}>Run again</button>`;
+  const repeatable = run?.count === 1; // unless it is no longer kept, or stands for several that did not start
+  const label = repeatable ? 'Run again' : 'Run now';
+  const start = () => (repeatable ? runAgain({ job_name: job, run_id: run.id.split('-')[0] }) : runJob(job));
+  return html`<button type="button" class="button again" aria-label="${label}: ${job}" onClick=${start}>${label}</button>`;
 }

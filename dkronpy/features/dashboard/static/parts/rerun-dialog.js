@@ -1,0 +1,57 @@
+// Says for which time and on which nodes a job would run again, and lets the user choose all nodes.
+import { html, useEffect, useState } from '../lib.js';
+import { show } from '../core/time.js';
+import { zoneOfJob } from '../core/zones.js';
+import { Dialog } from './dialog.js';
+import { previewRerun, startRerun } from './run-job.js';
+
+/** @typedef {{rerun_of: string, scheduled_time: string, nodes: string[], warnings: string[]}} Plan */
+/** @typedef {{message: string, errors?: {field: string}[]}} Refusal */
+
+const NAMED_NODES = 3;
+
+/**
+ * Without `run`, the dialog is about the job's newest failure.
+ * @param {{job: string, run?: string, onClose: () => void}} props
+ */
+export function RerunDialog({ job, run, onClose }) {
+  const [plan, setPlan] = useState(/** @type {Plan | null} */ (null));
+  const [refusal, setRefusal] = useState(/** @type {Refusal | null} */ (null));
+  const [parameters, setParameters] = useState(/** @type {Record<string, string>} */ ({}));
+  const [busy, setBusy] = useState(false);
+
+  /** @param {Refusal} error */
+  const refuse = (error) => {
+    // The job's parameters may have changed since the run, so that the user has to give new values.
+    const names = (error.errors ?? []).flatMap(({ field }) => /^(?:parameters|env)\.(.+)/.exec(field)?.[1] ?? []);
+    setParameters({ ...Object.fromEntries(names.map((name) => [name, ''])), ...parameters });
+    setRefusal(error);
+    setBusy(false);
+  };
+  useEffect(() => {
+    previewRerun(job, run).then(setPlan, refuse);
+  }, [job, run]);
+
+  /** @param {'all'} [nodes] */
+  const start = (nodes) => {
+    setBusy(true);
+    startRerun(job, run ?? plan?.rerun_of, { nodes, parameters }, onClose).catch(refuse);
+  };
+  const names = Object.keys(parameters);
+  const nodes = plan?.nodes ?? [];
+  const where = nodes.length > NAMED_NODES ? `${nodes.length} nodes` : nodes.join(', ');
+  const offersAll = nodes.length > 0 || refusal?.errors?.some(({ field }) => field === 'nodes');
+  return html`<${Dialog} title="Run ${job} again" onClose=${onClose}>
+    ${plan && html`<p>It runs for <strong>${show(plan.scheduled_time, 'full', zoneOfJob(job))}</strong>, with the variables of that run.
+      Any steps after it follow for the same time.</p>`}
+    ${plan?.warnings.map((warning) => html`<p key=${warning} class="notice">Note: ${warning}.</p>`)}
+    ${refusal && html`<div class="error-box" role="alert">${refusal.message}</div>`}
+    ${names.map((name) => html`<label key=${name} class="stack-small">${name}<input class="input" value=${parameters[name]}
+      onInput=${(/** @type {{target: HTMLInputElement}} */ { target }) => setParameters({ ...parameters, [name]: target.value })} /></label>`)}
+    <div class="actions">
+      <button type="button" class="button" onClick=${onClose}>Cancel</button>
+      ${offersAll && html`<button type="button" class="button" disabled=${busy} onClick=${() => start('all')}>Run on all its nodes</button>`}
+      ${(plan || names.length > 0) && html`<button type="button" class="button primary" disabled=${busy} onClick=${() => start()}>Run again${where && ` on ${where}`}</button>`}
+    </div>
+  <//>`;
+}
