@@ -9039,8 +9039,8 @@ components:
     RunInShort:
       type: object
       description: A summary of an execution.
-      required: [id, job_name, state, reason, trigger, node_name, attempt, fire_time, decided_at, started_at, finished_at, exit_code, error,
-        check, count]
+      required: [id, job_name, state, reason, trigger, node_name, attempt, fire_time, scheduled_time, rerun_of, decided_at, started_at,
+        finished_at, exit_code, error, check, count]
       properties:
         id: {type: string}
         job_name: {type: string}
@@ -9050,6 +9050,8 @@ components:
         node_name: {type: string}
         attempt: {type: integer}
         fire_time: {type: string, format: date-time, nullable: true}
+        scheduled_time: {type: string, format: date-time, nullable: true}
+        rerun_of: {type: string}
         decided_at: {type: string, format: date-time, nullable: true}
         started_at: {type: string, format: date-time, nullable: true}
         finished_at: {type: string, format: date-time, nullable: true}

@@ -146,6 +146,24 @@ class AsyncClient:
         response = await self._post_once(f"{_job_path(name)}/run", body or None, idempotency_key)
         return int(response["run"]["group"])
 
+    async def rerun(
+        self,
+        name: str,
+        run: int | str | None = None,
+        *,
+        nodes: str | Sequence[str] | None = None,
+        parameters: Mapping[str, object] | None = None,
+        dry_run: bool = False,
+        idempotency_key: str | None = None,
+    ) -> shapes.Rerun:
+        """Run a job again with the scheduled time, parameters and environment of `run`, by default of its newest
+        failure that has not been made up for. Return at once; `wait` waits for the end of the result's `run`.
+
+        `nodes` is "failed", "all" or a list of names. Default: the failed nodes, or all if the run succeeded."""
+        path = _job_path(name) if run is None else f"{_job_path(name)}/runs/{_escape(str(run))}"
+        body = {"nodes": nodes, "parameters": dict(parameters or {}), "dry_run": dry_run}
+        return await self._post_once(f"{path}/rerun", body, idempotency_key)
+
     async def wait(self, job: str, run: int | str, *, timeout: float | None = None) -> shapes.RunResult:
         """Wait until a run, such as the one that `run_job` returned, has ended on all its nodes, including retries.
 
@@ -166,6 +184,10 @@ class AsyncClient:
         moment it is triggered."""
         query = None if output else {"output_size_limit": "0"}
         return await self._request("GET", f"{_job_path(job)}/runs/{_escape(str(run))}", query=query)
+
+    async def chain(self, job: str, run: int | str) -> shapes.Chain:
+        """Return the chain to which a run belongs: the state and the runs of each step, and whether it has `ended`."""
+        return await self._request("GET", f"{_job_path(job)}/runs/{_escape(str(run))}/chain")
 
     async def ask_backfill(
         self, name: str, wanted: Mapping[str, Any], *, idempotency_key: str | None = None

@@ -189,6 +189,10 @@ class Client:
         query = None if output else {"output_size_limit": "0"}
         return self._request("GET", f"{_job_path(job)}/runs/{_escape(str(run))}", query=query)
 
+    def chain(self, job: str, run: int | str) -> shapes.Chain:
+        """Return the chain to which a run belongs: the state and the runs of each step, and whether it has `ended`."""
+        return self._request("GET", f"{_job_path(job)}/runs/{_escape(str(run))}/chain")
+
     def ask_backfill(
         self, name: str, wanted: Mapping[str, Any], *, idempotency_key: str | None = None
     ) -> shapes.BackfillAnswer:

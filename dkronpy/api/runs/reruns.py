@@ -52,6 +52,8 @@ class RerunSchema(msgspec.Struct, frozen=True):
     """Where it runs. Empty: the job's tags pick the nodes."""
     other_nodes: list[str]
     """The nodes whose earlier results still count."""
+    dependent_jobs: list[str]
+    """The jobs that run after this one."""
     warnings: list[str]
 
 
@@ -63,10 +65,10 @@ class RerunRoutes(ContextResource, tag="jobs"):
         name = replayed.job
         group = int(replayed.id)
         if (trigger := self._mirror.triggers.get((name, group))) is not None:
-            return respond(request, _describe(name, group, trigger.value.origin))
+            return respond(request, self._describe(request, name, group, trigger.value.origin))
         if (run := await self._read_run(name, group)) is None or run.origin is None:
             raise result_gone("its run")
-        return respond(request, _describe(name, group, run.origin))
+        return respond(request, self._describe(request, name, group, run.origin))
 
     @route("POST /v1/jobs/{job}/runs/{run}/rerun", Permission.RUN, errors=[409, 503, 507], replay=_replay)
     async def rerun(self, request: Request, name: JobName, id: RunInPath, spec: _RerunBody) -> RerunSchema:
@@ -90,9 +92,9 @@ class RerunRoutes(ContextResource, tag="jobs"):
             except RerunError as error:
                 raise HttpError(409, str(error), [(error.field, str(error))]) from None
             if spec.dry_run:
-                return _describe(name, None, record.origin, warnings)
+                return self._describe(request, name, None, record.origin, warnings)
             if (group := await self._catalog.requests.rerun(name, record, guard)) is not None:
-                return _describe(name, group, record.origin, warnings)
+                return self._describe(request, name, group, record.origin, warnings)
 
     async def _plan(
         self, request: Request, job: Job, id: str | None, spec: RerunSpec
@@ -111,7 +113,10 @@ class RerunRoutes(ContextResource, tag="jobs"):
         side_runs = await self._read_side_runs(run, find_side_parents(job.name, job_of, self._mirror.dependents))
         record = build_rerun(run, choice.nodes, side_runs, job_of, now=self._now(), by=author_of(request))
         env = self._validate_env(request, job, run, record.env, spec)
-        return replace(record, env=env, kept=choice.kept), [*choice.warnings, *self._find_warnings(job, run)]
+        return replace(record, asked=record.at, env=env, kept=choice.kept), [
+            *choice.warnings,
+            *self._find_warnings(job, run),
+        ]
 
     def _check_servers(self) -> None:
         """Refuse a rerun while a server could become the leader that would take it for a request to run now."""
@@ -192,19 +197,21 @@ class RerunRoutes(ContextResource, tag="jobs"):
         if (pause := self._context.shown_pause) is not None and pause.is_active and job.name in self._mirror.dependents:
             yield "scheduling is paused, so the steps after this one will be skipped"
 
+    def _describe(
+        self, request: Request, name: str, group: int | None, origin: TriggerOrigin, warnings: Iterable[str] = ()
+    ) -> RerunSchema:
+        assert origin.chain is not None, "a rerun always has the time that it works for"
+        return RerunSchema(
+            job_name=name,
+            run=None if group is None else describe_run(group),
+            rerun_of=str(origin.rerun_of),
+            scheduled_time=format_rfc3339(origin.chain.past_time),
+            nodes=list(origin.nodes),
+            other_nodes=sorted(result.node for result in origin.kept),
+            dependent_jobs=sorted(filter(self._visibility_of(request).sees, self._mirror.dependents.get(name, ()))),
+            warnings=list(warnings),
+        )
+
 
 def _still_running(group: int) -> RerunError:
     return RerunError("run", f"run {group} is already doing this work: wait until it has ended, or end it")
-
-
-def _describe(name: str, group: int | None, origin: TriggerOrigin, warnings: Iterable[str] = ()) -> RerunSchema:
-    assert origin.chain is not None, "a rerun always has the time that it works for"
-    return RerunSchema(
-        job_name=name,
-        run=None if group is None else describe_run(group),
-        rerun_of=str(origin.rerun_of),
-        scheduled_time=format_rfc3339(origin.chain.past_time),
-        nodes=list(origin.nodes),
-        other_nodes=sorted(result.node for result in origin.kept),
-        warnings=list(warnings),
-    )

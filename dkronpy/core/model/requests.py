@@ -328,8 +328,9 @@ class LinkSpec(TriggerSpec, frozen=True, gc=False, omit_defaults=True):
 def _validate_rerun_nodes(value: Any) -> Any:
     if value in (None, "failed", "all"):
         return value
-    if isinstance(value, list) and value and all(isinstance(name, str) and 0 < len(name) < 256 for name in value):
-        return tuple(value)
+    names = tuple[object, ...](value) if isinstance(value, list) else ()
+    if names and all(isinstance(name, str) and 0 < len(name) < 256 for name in names):
+        return names
     raise ValueError('must be "failed", "all", or a list with the names of nodes')
 
 

@@ -61,6 +61,8 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("cancelTrigger", "DELETE", "/v1/jobs/a/triggers/{run_id}", None, ("ended", "run", "a")),
     ("killExecution", "POST", "/v1/jobs/a/executions/{flying}/kill", None, ("ended", "run", "a")),
     ("addExecutions", "POST", "/v1/jobs/a/executions", [FINISHED], ("imported", "run", "a")),
+    ("rerun", "POST", f"/v1/jobs/a/runs/{NOW + 1}/rerun", None, ("ran", "run", "a")),
+    ("rerunFailure", "POST", "/v1/jobs/a/rerun", None, ("ran", "run", "a")),
     ("clearExecutions", "DELETE", "/v1/jobs/a/executions", None, ("cleared", "job", "a")),
     ("createLink", "POST", "/v1/jobs/a/links", {}, ("created", "link", "a")),
     ("useLink", "POST", "{path}", None, ("used", "link", "a")),
@@ -148,6 +150,9 @@ async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:
             node.now += SECOND
             if operation == "killExecution":
                 await node.fly(running)
+            if operation == "rerun":
+                for group in (NOW + 1, node.now):
+                    await node.finish(Execution("a", group, 1, NODE, ExecutionState.FAILED, fire=group))
             if operation == "askBackfill":  # the leader knows the job by then
                 await node.state("a", adopted=node.mirror.jobs["a"].value.since)
             if operation == "acknowledge":

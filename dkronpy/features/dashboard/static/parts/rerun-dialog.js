@@ -3,7 +3,7 @@ import { html, useEffect, useState } from '../lib.js';
 import { show } from '../core/time.js';
 import { zoneOfJob } from '../core/zones.js';
 import { Dialog } from './dialog.js';
-import { previewRerun, startRerun } from './run-job.js';
+import { previewRerun, requestRerun, showRun } from './run-job.js';
 
 /** @typedef {{rerun_of: string, scheduled_time: string, nodes: string[], warnings: string[]}} Plan */
 /** @typedef {{message: string, errors?: {field: string}[]}} Refusal */
@@ -12,9 +12,9 @@ const NAMED_NODES = 3;
 
 /**
  * Without `run`, the dialog is about the job's newest failure.
- * @param {{job: string, run?: string, onClose: () => void}} props
+ * @param {{job: string, run?: string, stay?: boolean, onClose: () => void}} props
  */
-export function RerunDialog({ job, run, onClose }) {
+export function RerunDialog({ job, run, stay = false, onClose }) {
   const [plan, setPlan] = useState(/** @type {Plan | null} */ (null));
   const [refusal, setRefusal] = useState(/** @type {Refusal | null} */ (null));
   const [parameters, setParameters] = useState(/** @type {Record<string, string>} */ ({}));
@@ -35,16 +35,19 @@ export function RerunDialog({ job, run, onClose }) {
   /** @param {'all'} [nodes] */
   const start = (nodes) => {
     setBusy(true);
-    startRerun(job, run ?? plan?.rerun_of, { nodes, parameters }, onClose).catch(refuse);
+    requestRerun(job, run ?? plan?.rerun_of, { nodes, parameters }).then((answer) => {
+      onClose();
+      if (!stay) showRun(job, { at: null }, answer);
+    }, refuse);
   };
   const names = Object.keys(parameters);
   const nodes = plan?.nodes ?? [];
   const where = nodes.length > NAMED_NODES ? `${nodes.length} nodes` : nodes.join(', ');
-  const offersAll = nodes.length > 0 || refusal?.errors?.some(({ field }) => field === 'nodes');
+  const offersAll = nodes.length > 0 || refusal?.errors?.some((/** @type {{field: string}} */ { field }) => field === 'nodes');
   return html`<${Dialog} title="Run ${job} again" onClose=${onClose}>
     ${plan && html`<p>It runs for <strong>${show(plan.scheduled_time, 'full', zoneOfJob(job))}</strong>, with the variables of that run.
       Any steps after it follow for the same time.</p>`}
-    ${plan?.warnings.map((warning) => html`<p key=${warning} class="notice">Note: ${warning}.</p>`)}
+    ${plan?.warnings.map((/** @type {string} */ warning) => html`<p key=${warning} class="notice">Note: ${warning}.</p>`)}
     ${refusal && html`<div class="error-box" role="alert">${refusal.message}</div>`}
     ${names.map((name) => html`<label key=${name} class="stack-small">${name}<input class="input" value=${parameters[name]}
       onInput=${(/** @type {{target: HTMLInputElement}} */ { target }) => setParameters({ ...parameters, [name]: target.value })} /></label>`)}

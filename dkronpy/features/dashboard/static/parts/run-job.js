@@ -21,9 +21,9 @@ export function runJob(name, body = {}) {
 }
 
 /** Show a run by the answer to its request, or say when it starts. */
-export function showRun(name, { at }, { run }) {
+export function showRun(name, { at }, { run, dependent_jobs: dependents }) {
   if (at) toast(`${name} will run on ${show(at)}.`);
-  else go(['jobs', name, 'runs', run.run_id]);
+  else go(['jobs', name, dependents?.length ? 'chain' : 'runs', run.run_id]);
 }
 
 // ---- Running again, for the time of an earlier run. Without a `run`, that is the job's newest failure.
@@ -34,22 +34,17 @@ const rerunPath = (job, run) => (run ? jobPath(job, 'runs', run, 'rerun') : jobP
 
 export const previewRerun = (job, run) => post(rerunPath(job, run), { dry_run: true });
 
-/** Request a rerun and show its page. `leave` is called before the address changes. */
-export async function startRerun(job, run, body = {}, leave = () => {}) {
-  const answer = await postOnce(rerunPath(job, run), body);
-  leave();
-  showRun(job, {}, answer);
-}
+export const requestRerun = (job, run, body = {}) => postOnce(rerunPath(job, run), body);
 
 const requested = new Set(); // so that a double click makes one request
 
-/** Repeat a run. A dialog comes first if there is a choice of nodes, or something that the user has to know. */
-export async function runAgain({ job_name: job, run_id: run }) {
+/** Repeat a run, and show the new one unless the page is to `stay`. A dialog comes first if there is a choice of nodes, or something that the user has to know. */
+export async function runAgain({ job_name: job, run_id: run }, { stay = false } = {}) {
   const path = rerunPath(job, run);
   if (requested.has(path)) return;
   requested.add(path);
   const isPlain = await previewRerun(job, run).then((plan) => !plan.other_nodes.length && !plan.warnings.length, () => false); // the dialog shows the error
-  if (isPlain) await attempt(() => startRerun(job, run));
-  else openDialog(RerunDialog, { job, run });
+  if (isPlain) await attempt(() => requestRerun(job, run).then((answer) => stay || showRun(job, {}, answer)));
+  else openDialog(RerunDialog, { job, run, stay });
   requested.delete(path);
 }
