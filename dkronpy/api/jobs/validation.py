@@ -20,9 +20,15 @@ from dkronpy.core.model.references import unknown_channel_message
 from dkronpy.core.options import executors
 from dkronpy.core.options.container_commands import command_warnings
 from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_marker_fields, restore_hidden_options
-from dkronpy.core.options.later_options import describe_newer_option, find_newer_option
+from dkronpy.core.options.later_options import (
+    RELEASES_WITHOUT_SCRIPTS,
+    describe_newer_option,
+    find_newer_option,
+    find_script_option,
+)
 from dkronpy.core.options.options import OptionType, option_types, parse_boolean
 from dkronpy.core.options.processors import PROCESSORS, check_processors
+from dkronpy.core.options.script import script_warnings
 from dkronpy.core.options.script_fields import expand_script, find_script_mistakes, nest_script
 from dkronpy.core.options.shell import SHELL_DESCRIPTION, find_lookalike_char, find_shell_syntax, shell_syntax_warning
 from dkronpy.core.planner.dkron_compat import amend_dkron_job, lowercase_keys
@@ -103,8 +109,8 @@ def validate_job(
             yield from ((field, unknown_secret_message(name)) for field, name in used if name not in secrets)
         if job.parents:
             yield from ((error.field, str(error)) for error in parents(job))
-        for field, feature in _newly_used_features(job, old, restoring=restoring):
-            if names := find_outdated_servers(members()):
+        for field, feature, releases in _newly_used_features(job, old, restoring=restoring):
+            if names := find_outdated_servers(members(), releases):
                 yield field, f"servers of an earlier release don't know {feature}: upgrade {', '.join(names)} first"
         if job.processors and not restoring:
             changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
@@ -128,13 +134,14 @@ def has_shadow_field(data: object) -> bool:
     return isinstance(data, dict) and data.get("shadow") is not None
 
 
-def _newly_used_features(job: Job, old: Job | None, *, restoring: bool) -> Iterator[tuple[str, str]]:
-    """Yield (field, description) for each feature that the job begins to use and that outdated servers lack."""
+def _newly_used_features(job: Job, old: Job | None, *, restoring: bool) -> Iterator[tuple[str, str, Container[str]]]:
+    """Yield (field, description, the releases that lack it) for each feature that the job begins to use."""
     if job.shadow and not (old is not None and old.shadow):
-        yield "shadow", "shadows"
-    option = find_newer_option(job.executor, job.executor_config)
-    if option and not restoring and (old is None or find_newer_option(old.executor, old.executor_config) != option):
-        yield f"executor_config.{option}", describe_newer_option(option)
+        yield "shadow", "shadows", _OUTDATED_RELEASES
+    for find, releases in ((find_newer_option, _OUTDATED_RELEASES), (find_script_option, RELEASES_WITHOUT_SCRIPTS)):
+        option = find(job.executor, job.executor_config)
+        if option and not restoring and (old is None or find(old.executor, old.executor_config) != option):
+            yield f"executor_config.{option}", describe_newer_option(option), releases
 
 
 def find_outdated_servers(members: Iterable[Member], releases: Container[str] = _OUTDATED_RELEASES) -> list[str]:
@@ -227,6 +234,8 @@ def find_warnings(job: Job) -> list[tuple[str, str]]:
         plain = _PLAIN_CHARACTERS.get(character, "blanks")
         message = f"contains {character!r}, which programs don't understand: write plain {plain}"
         warnings.append(("executor_config.command", message))
+    if job.executor == SHELL_DESCRIPTION.name:
+        warnings += script_warnings(config)
     runs_without_shell = job.executor == SHELL_DESCRIPTION.name and not parse_boolean(config.get("shell") or "false")
     if runs_without_shell and (syntax := find_shell_syntax(command)):
         warnings.append(("executor_config.command", shell_syntax_warning(syntax)))

@@ -140,13 +140,14 @@ def _with_script(context: CommandContext, document: FileDocument, folder: str) -
     place, job = document
     if not isinstance(job, dict) or job.get("kind", "job") != "job":
         return document
-    if file := find_local_file(job, folder):
-        fix = f"To send it along, replace the command by script_file: {file}"
-        context.warn(f"warning: {place}: {file} is a file here, which nodes won't find. {fix}")
     try:
-        return document._replace(value=embed_script(job, folder))
+        job = embed_script(job, folder)
     except UsageError as error:
         raise UsageError(f"{place}: {error}") from error
+    if file := find_local_file(job, folder):
+        fix = f"To send it along, write script_file: {file} instead"
+        context.warn(f"warning: {place}: {file} is a file here, which nodes won't find. {fix}")
+    return document._replace(value=job)
 
 
 def _read_file(name: str) -> list[FileDocument]:

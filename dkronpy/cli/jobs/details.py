@@ -83,7 +83,10 @@ def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> l
         Detail("Tags", format_pairs(job["tags"])),
         Detail("Metadata", format_pairs(job["metadata"])),
         Detail("Executor", job["executor"]),
-        *(Detail(f"  {key}", value.rstrip("\n")) for key, value in (job["executor_config"] or {}).items()),
+        *(
+            Detail(f"  {key}", value.rstrip("\n").expandtabs(4))
+            for key, value in (job["executor_config"] or {}).items()
+        ),
         *(Detail(f"Processor {name}", format_pairs(config) or "on") for name, config in processors.items()),
         *(Detail(f"Parameter {each['name']}", _describe_parameter(each)) for each in job.get("parameters", ())),
         *_describe_run_policies(job),

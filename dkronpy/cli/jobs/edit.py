@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import json
 from argparse import Namespace
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
 from dkronpy.cli.base.parser import CommandParser
+from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.jobs.apply import InvalidJobError, check_job, format_diff, print_changes
 from dkronpy.cli.jobs.scripts import embed_script, read_script
-from dkronpy.client import Conflict, Job
+from dkronpy.client import Conflict, Job, NotFound
 
 if TYPE_CHECKING:
     from dkronpy.client import Applied
@@ -60,8 +62,12 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
                 remarks = ("The job was not changed:", *(f"  {line}" for line in str(error).splitlines()))
             except Conflict:
                 before = job
-                job, etag = context.client.read_job(name)
-                remarks = tuple(_describe_conflict(before, job))
+                try:
+                    job, etag = context.client.read_job(name)
+                except NotFound as error:
+                    raise CommandError(f"job {name} was deleted while you were editing it") from error
+                draft.text, clashes = _merge_text(before, draft.text, job)
+                remarks = tuple(_describe_conflict(before, job, context.client.changes(name), clashes))
             else:
                 print_changes(context, [change], detailed=True)
                 return
@@ -125,12 +131,46 @@ def _write_job(context: CommandContext, job: dict[str, Any], etag: str) -> Appli
     return change
 
 
-def _describe_conflict(before: Job, current: Job) -> Iterator[str]:
-    """Yield what someone else has changed in the meantime, and what to do."""
+# ---- Someone else has changed the job in the meantime.
+
+
+def _merge_text(before: Job, text: str, current: Job) -> tuple[str, list[str]]:
+    """Return the user's YAML text with the changes from `before` to `current`, and the fields that both have changed.
+    These keep the user's value."""
+    from dkronpy.cli.base.yaml_output import to_yaml
+    from dkronpy.util.files.documents import floats_to_text, parse_single_document
+
+    clashes: list[str] = []
+
+    def merge(path: tuple[str, ...], base: Any, mine: Any, theirs: Any) -> Any:
+        if theirs in (base, mine):
+            return mine
+        if mine == base:
+            return theirs
+        sides: list[Any] = [{} if side is None else side for side in (base, mine, theirs)]
+        # Tags choose nodes together, so a mixture would choose nodes that nobody meant.
+        if path == ("tags",) or not all(isinstance(side, dict) for side in sides):
+            clashes.append(".".join(path))
+            return mine
+        merged = {key: merge((*path, str(key)), *(side.get(key) for side in sides)) for key in sides[1] | sides[2]}
+        return {key: value for key, value in merged.items() if value is not None}
+
+    edited = floats_to_text(parse_single_document(text))
+    return to_yaml(merge((), get_editable_fields(before), edited, get_editable_fields(current))), clashes
+
+
+def _describe_conflict(before: Job, current: Job, edits: Sequence[Any], clashes: Sequence[str]) -> Iterator[str]:
+    """Yield who has changed what, and what to do. `edits` are all of the job's, newest first."""
     from dkronpy.core.values.document import diff_documents
 
     yield "Someone else has changed the job in the meantime:"
+    for edit in reversed(edits):
+        if (since := before["updated_at"]) and datetime.fromisoformat(edit["at"]) > datetime.fromisoformat(since):
+            author = "" if edit["by"] == "api" else f" by {edit['by']}"
+            yield f"  {edit['action']}{author} at {format_time(edit['at'])}"
     changes = diff_documents(get_editable_fields(before), get_editable_fields(current), {})
     yield from (line for line, _ in format_diff({"changes": changes}))
-    yield "Your text below is not written yet, and does not have these changes. Add those that you want to keep,"
-    yield "delete these lines, and save."
+    yield "The text below has their changes and yours, and is not written yet."
+    if clashes:
+        yield f"You both changed {', '.join(clashes)}. There it has only yours: add what you want to keep of theirs."
+    yield "Delete these lines, and save."

@@ -10,22 +10,22 @@ from dkronpy.cli.base.files import display_name, read_data
 from dkronpy.core.options.script_fields import expand_script, is_file_name
 from dkronpy.util.files.text import FormatError, decode_text
 
-_MAX_FILE_BYTES: Final = 1 << 20
-"""Larger files are not even sent. The server has a lower limit."""
 _INSTALL_FIX: Final = "install it on the nodes, and run it as a command"
 
 
 def read_script(name: str) -> str:
     """Return a file's text with Unix line ends, also after the last line. Raises UsageError."""
+    from dkronpy.core.options.script import MAX_SCRIPT_BYTES  # imported late, to keep other commands fast
+
     if "\n" in name:
         raise UsageError("write the name of the script's file, not its text")
     try:
         data = read_data(name)
         if data.startswith(b"\x7fELF"):
             raise FormatError(f"is a compiled program, not a script: {_INSTALL_FIX}")
-        if len(data) > _MAX_FILE_BYTES:
-            raise FormatError(f"is too large for a script: {_INSTALL_FIX}")
         text = decode_text(data)
+        if len(text.encode()) > MAX_SCRIPT_BYTES:
+            raise FormatError(f"has more than the {MAX_SCRIPT_BYTES} bytes that a script may have: {_INSTALL_FIX}")
     except OSError as error:
         fix = "name a file on this machine, or run a file on the node as a command"
         raise UsageError(f"cannot read {display_name(name)} ({error.strerror}): {fix}") from error
@@ -39,9 +39,7 @@ def read_script(name: str) -> str:
 def embed_script(job: dict[str, Any], folder: str) -> dict[str, Any]:
     """Return a job with the text of the script that it names by a path from `folder`. Raises UsageError."""
     job = expand_script(job)
-    if job.get("executor") != "shell" or not isinstance(job.get("executor_config"), dict):
-        return job
-    config: dict[str, Any] = {**job["executor_config"]}
+    config = _copy_shell_options(job)
     if "script_file" in config:
         path = config.pop("script_file")
         if config.get("script") or config.get("command"):
@@ -50,16 +48,22 @@ def embed_script(job: dict[str, Any], folder: str) -> dict[str, Any]:
             raise UsageError("script_file: must be the path of a file, such as backup.sh")
     elif not is_file_name(path := config.get("script", "")) or config.get("command"):
         return job
-    script = read_script(os.path.join(folder or ".", os.path.expanduser(path)))
+    script = read_script(os.path.join(folder or ".", os.path.expanduser(path.removeprefix("@"))))
     return {**job, "executor_config": {**config, "script": script}}
 
 
 def find_local_file(job: dict[str, Any], folder: str) -> str:
     """Return the file in `folder` that the job's command seems to run, although a node would not find it; or ""."""
-    match job:
-        case {"executor": "shell", "executor_config": {"command": str(command), **options}} if "cwd" not in options:
-            words = command.split()[:2]  # The first may be an interpreter.
-            relative = (word for word in words if is_file_name(word) and not os.path.isabs(word))
-            return next((word for word in relative if os.path.isfile(os.path.join(folder, word))), "")
-        case _:
-            return ""
+    config = _copy_shell_options(job)
+    line = str(config.get("command") or config.get("script", "")).removeprefix("@")
+    if "cwd" in config or "
+" in line:
+        return ""
+    words = line.split()[:2]  # The first may be an interpreter.
+    relative = (word for word in words if is_file_name(word) and not os.path.isabs(word))
+    return next((word for word in relative if os.path.isfile(os.path.join(folder, word))), "")
+
+
+def _copy_shell_options(job: dict[str, Any]) -> dict[str, Any]:
+    config = job.get("executor_config")
+    return {**config} if job.get("executor") == "shell" and isinstance(config, dict) else {}

@@ -6,7 +6,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-_FILE_NAME_PATTERN: Final = re.compile(r"[\w~.-]*/[\w./+@-]+|[\w.-]+\.(?:sh|bash|zsh|py|pl|rb|js|php)")
+_SCRIPT_FIELDS: Final = ("script", "script_file")
+_FILE_NAME_PATTERN: Final = re.compile(r"[\w@~.-]*/[\w./+@-]+|[\w@.-]+\.(?:sh|bash|zsh|py|pl|rb|js|php)")
 _SEND_TEXT_FIX: Final = (
     "write the script's text into script, or let `dkron apply` or --script FILE read the file; "
     "for a file on the node, write its path into executor_config.command"
@@ -20,7 +21,7 @@ def is_file_name(script: object) -> bool:
 
 def nest_script(job: dict[str, Any]) -> dict[str, Any]:
     """Return a job's JSON object, or a patch, with a top-level `script` or `script_file` in `executor_config`."""
-    for field in ("script", "script_file"):
+    for field in _SCRIPT_FIELDS:
         if field in job and isinstance(config := job.get("executor_config") or {}, dict):
             job = {**job, "executor_config": {**config, field: job[field]}}
             del job[field]
@@ -34,7 +35,11 @@ def expand_script(job: dict[str, Any]) -> dict[str, Any]:
     job = nest_script(job)
     if job.get("executor") or not isinstance(config := job.get("executor_config"), dict):
         return job
-    return {**job, "executor": "shell"} if "script" in config or "script_file" in config else job
+    return {**job, "executor": "shell"} if _script_option(config) else job
+
+
+def _script_option(config: Mapping[str, object]) -> str:
+    return next((field for field in _SCRIPT_FIELDS if field in config), "")
 
 
 def find_script_mistakes(executor: str, config: Mapping[str, str]) -> Iterator[tuple[str, str]]:
@@ -44,6 +49,6 @@ def find_script_mistakes(executor: str, config: Mapping[str, str]) -> Iterator[t
             yield "executor_config.script_file", f"the server can't read your files: {_SEND_TEXT_FIX}"
         elif is_file_name(config.get("script")):
             yield "executor_config.script", f"is only the name of a file: {_SEND_TEXT_FIX}"
-    elif executor in ("docker", "kubernetes", "ssh") and config.get("script"):
+    elif executor in ("docker", "kubernetes", "ssh") and (option := _script_option(config)):
         fix = f"for {executor}, write the lines into executor_config.command, and set executor_config.shell to true"
-        yield "executor_config.script", f"only the executor shell runs scripts: {fix}"
+        yield f"executor_config.{option}", f"only the executor shell runs scripts: {fix}"

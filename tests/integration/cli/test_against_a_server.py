@@ -188,7 +188,8 @@ sed -i 's/^retries: .*/retries: 2/' "$1"
     editor.chmod(0o700)
     monkeypatch.setenv("VISUAL", str(editor))
     Dkron(agent)("job", "edit", "first")
-    assert dkron.json("job", "show", "first")["retries"] == 3
+    edited = dkron.json("job", "show", "first")
+    assert (edited["retries"], edited["disabled"]) == (3, True)
 
 
 def test_toggle_next_and_explain(dkron: Dkron) -> None:

@@ -155,19 +155,41 @@ def test_a_text_with_errors_is_kept_if_the_user_gives_up(
     assert mentions(result.err, f"{kept}…dkron apply…not changed")
 
 
-def test_a_conflict_shows_the_other_change(dkron: Dkron, server: FakeServer, editing: Editing) -> None:
+@pytest.mark.parametrize(("schedule", "clashes"), [("@every 10s", False), ("@every 20s", False), ("@daily", True)])
+def test_a_conflict_says_who_it_was_and_keeps_both_changes(
+    dkron: Dkron, server: FakeServer, editing: Editing, schedule: str, clashes: bool
+) -> None:
     def put(request: Any) -> Any:
-        theirs = make_job("a", owner="ann")
+        theirs = make_job("a", schedule=schedule, executor_config={"command": "date", "cwd": "/srv"})
         server.on("GET", "/v1/jobs/a", Answer(theirs, headers={"ETag": '"2"'}))
         return make_job("a") if request.headers["If-Match"] == '"2"' else problem(412, "the job has changed")
 
+    created = {"at": "2026-01-01T12:00:00Z", "by": "bob", "action": "created"}
+    server.on("GET", "/v1/jobs/a", Answer(make_job("a", updated_at=created["at"]), headers={"ETag": '"1"'}))
+    server.on(
+        "GET", "/v1/jobs/a/changes", [{"at": "2026-01-01T12:00:00.5Z", "by": "ann", "action": "changed"}, created]
+    )
     server.on("PUT", "/v1/jobs/a", put)
-    opened = editing(replacing("10s", "20s"), below_remarks)
+    mine = YAML.replace("10s", "20s").replace("date", "uptime")
+    opened = editing(lambda _: mine, below_remarks)
     result = dkron("job", "edit", "a")
 
-    assert mentions(opened[1], "# Someone else…#     owner:\n#       + ann\n")
-    assert below_remarks(opened[1]) == YAML.replace("10s", "20s")
+    assert mentions(opened[1], "# Someone else…by ann at 2026-01-0…cwd…+ /srv")
+    assert ("bob" in opened[1], "both changed schedule" in opened[1]) == (False, clashes)
+    assert below_remarks(opened[1]) == f"{mine}  cwd: /srv\n"
     assert (result.code, len(server.seen("PUT"))) == (0, 2)
+
+
+def test_a_text_is_kept_if_the_job_was_deleted(dkron: Dkron, server: FakeServer, editing: Editing) -> None:
+    def put(_: Any) -> Any:
+        server.on("GET", "/v1/jobs/a", problem(404, "there is no job a"))
+        return problem(412, "the job has changed")
+
+    server.on("PUT", "/v1/jobs/a", put)
+    editing(replacing("10s", "20s"))
+    result = dkron("job", "edit", "a")
+    assert result.code == 1
+    assert mentions(result.err, "dkron apply…was deleted")
 
 
 def test_a_text_is_kept_if_the_server_is_gone(

@@ -51,7 +51,7 @@ def test_a_forgotten_trial_is_killed_and_purged_without_consequences() -> None:
 
     scheduler.inbox.ended.append(ExecutionEnded(sent.dispatch.key, ExecutionState.SUCCESS, NOW, NOW + 2 * HOUR))
     step = step_after(scheduler, 2 * HOUR)
-    assert not (step.states or step.triggers or step.dispatches)
+    assert (step.states, step.triggers, step.dispatches) == ({}, {}, [])
 
     scheduler.inbox.archived.append(step.results[0][0])
     assert not step_after(scheduler, 2 * HOUR + 9 * MINUTE).purge

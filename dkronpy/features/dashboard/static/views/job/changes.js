@@ -44,6 +44,7 @@ function BringBack({ name, version, now, zone, onClose }) {
     try {
       await ask('PUT', jobPath(name), { body, query: source ? { take: 'true' } : {}, headers });
     } catch (error) {
+      if (error.status === 412) return setFaults([{ field: '', message: 'Somebody has just changed the job. Close this and look at their change first.' }]);
       return setFaults(error.errors?.length ? error.errors : [{ field: '', message: error.message }]);
     }
     toast(`${name} is as it was on ${time}.`);
