@@ -56,8 +56,7 @@ def find_local_file(job: dict[str, Any], folder: str) -> str:
     """Return the file in `folder` that the job's command seems to run, although a node would not find it; or ""."""
     config = _copy_shell_options(job)
     line = str(config.get("command") or config.get("script", "")).removeprefix("@")
-    if "cwd" in config or "
-" in line:
+    if "cwd" in config or "\n" in line:
         return ""
     words = line.split()[:2]  # The first may be an interpreter.
     relative = (word for word in words if is_file_name(word) and not os.path.isabs(word))
