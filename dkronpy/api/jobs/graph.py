@@ -80,8 +80,8 @@ class GraphRoutes(ContextResource, tag="jobs"):
         self._context.require_job(name)
         visibility = self._visibility_of(request)
         jobs = visibility.jobs
-        ancestors = _find_reachable(name, lambda job: jobs[job].value.parents if job in jobs else ())
-        descendants = _find_reachable(name, lambda job: self._visible_children(job, visibility))
+        ancestors = find_reachable(name, lambda job: jobs[job].value.parents if job in jobs else ())
+        descendants = find_reachable(name, lambda job: self._visible_children(job, visibility))
         return self._describe_graph((job for job in ancestors | descendants if job in jobs), visibility)
 
     def _visible_children(self, name: str, visibility: Visibility) -> set[str]:
@@ -110,17 +110,6 @@ class GraphRoutes(ContextResource, tag="jobs"):
             shadow=job.shadow,
             blocked_by=sorted(filter(visibility.sees, find_blocking_ancestors(self._mirror, job))),
         )
-
-
-def _find_reachable(name: str, neighbours: Callable[[str], Collection[str]]) -> set[str]:
-    """Return the job and all jobs that can be reached from it."""
-    reached = {name}
-    queue = [name]
-    for job in queue:
-        new = [other for other in neighbours(job) if other not in reached]
-        reached.update(new)
-        queue += new
-    return reached
 
 
 def pending_parent_runs(job: Job, state: JobState, now: TimeNs) -> list[ParentRun]:

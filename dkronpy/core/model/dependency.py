@@ -99,6 +99,11 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
         """Return the outcome that this parent's run must have; None if the job does not depend on it."""
         return next((each.on for each in self.parents if each.job == parent), None)
 
+    def is_met_by(self, parent: str, *, success: bool) -> bool:
+        """Return whether the job depends on this parent, and on a run with this result."""
+        outcome = self.required_outcome(parent)
+        return outcome is not None and outcome.is_met(success=success)
+
 
 # ---- The graph of jobs and their parents: ancestors, loops, and an order in which parents come first.
 

@@ -91,6 +91,8 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     status: JobStatus = JobStatus.UNTRIGGERED
     status_group: int = 0
     """The run that `status` describes. An older run that ends later does not replace it."""
+    status_time: TimeNs = 0
+    """The `chain_time` of that run, or 0 for a fire. A rerun for an earlier time does not replace the status."""
     check: CheckStatus = CheckStatus.NONE
     """The worst Nagios status of that run. It is empty if the job is not a monitoring check."""
     purge: TimeNs = 0

@@ -15,12 +15,14 @@ from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.records import MAX_BACKFILL_FIRES, Backfill, BackfillPolicy, BackfillProgress
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, Trigger, TriggerOrigin
 from dkronpy.core.planner.missing_nodes import find_nodes
+from dkronpy.core.planner.chains import find_reachable
+from dkronpy.core.planner.dependents import runs_under_way
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision, find_blocker
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule, schedule_env
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at
 from dkronpy.core.values.units import TimeNs
 
@@ -180,6 +182,8 @@ def start_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         total = 0 if backfill.cancelled or job.shadow else len(backfill.fires)
         while progress.started < total and in_flight < backfill.parallel and _can_start(scheduler, step, job):
             fire = backfill.fires[progress.started]
+            if name in scheduler.dependents and _waits_for_dependents(scheduler, name, backfill, fire):
+                break
             group = scheduler.unused_run_id(name, now)
             origin = TriggerOrigin(backfill.by, backfill.since)
             decision = Decision(job, fire, Trigger.BACKFILL, group=group, env=schedule_env(job, fire), origin=origin)
@@ -197,6 +201,26 @@ def is_backfill_in_flight(execution: Execution) -> bool:
     return execution.trigger is Trigger.BACKFILL and not execution.state.is_final
 
 
+def _waits_for_dependents(scheduler: SchedulerState, name: str, backfill: Backfill, fire: TimeNs) -> bool:
+    """Return whether the later steps have to catch up first. Otherwise runs would pile up in front of a slow step, or
+    of one that also needs the runs of a slower backfill."""
+
+    def steps_from(first: str) -> set[str]:
+        return find_reachable(first, lambda job: scheduler.dependents.get(job, ()))
+
+    later = steps_from(name) - {name}
+    unfinished = {run.chain.time for run in runs_under_way(scheduler, {name, *later}) if run.chain.backfill == name}
+    if len(unfinished) > backfill.parallel:
+        return True
+    for other, theirs in scheduler.backfills.items():
+        started = backfill_progress(theirs, scheduler.state(other)).started
+        if other != name and not theirs.cancelled and started < len(theirs.fires) and theirs.fires[started] < fire:
+            waiting = (run.chain for job in later & steps_from(other) for run in scheduler.state(job).met)
+            if any(chain.backfill == name and theirs.fires[started] <= chain.time <= theirs.fires[-1] for chain in waiting):
+                return True
+    return False
+
+
 def _can_start(scheduler: SchedulerState, step: Step, job: Job) -> bool:
     if not step.has_room(3) or scheduler.is_paused or find_blocker(scheduler, job, new=True) is not None:
         return False
@@ -204,11 +228,3 @@ def _can_start(scheduler: SchedulerState, step: Step, job: Job) -> bool:
     return missing is None or missing.reason is not Reason.NO_TARGET
 
 
-def schedule_env(job: Job, fire: TimeNs) -> dict[str, str]:
-    """Return the environment that the job's schedules add to this fire."""
-    if not any(entry.env for entry in job.schedules):
-        return {}
-    try:
-        return env_at(compile_schedule(job), fire)
-    except ScheduleError:
-        return {}  # This release can't read the job's schedules.

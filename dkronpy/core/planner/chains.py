@@ -13,6 +13,17 @@ _ProblemLookup = Callable[[str], OutageKind | None]
 JobLookup = Callable[[str], Job | None]
 
 
+def find_reachable(name: str, neighbours: Callable[[str], Collection[str]]) -> set[str]:
+    """Return the job and all jobs that can be reached from it."""
+    reached = {name}
+    queue = [name]
+    for job in queue:
+        new = [other for other in neighbours(job) if other not in reached]
+        reached.update(new)
+        queue += new
+    return reached
+
+
 def active_dependency(job: Job) -> Dependency | None:
     """Return the job's dependency on its parents, or None if it has none or would not run anyway."""
     return None if job.disabled or job.shadow else job.dependency

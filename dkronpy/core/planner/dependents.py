@@ -4,7 +4,7 @@ The changes go into a step, which is one commit of limited size."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -12,8 +12,11 @@ from msgspec.structs import replace
 from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import ParentRun, Trigger
-from dkronpy.core.planner.ancestry.parent_runs import as_parent_run
+from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ParentRun, Trigger
+from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_record, with_side_runs
+from dkronpy.core.planner.ancestry.kinship import Kinship
+from dkronpy.core.planner.ancestry.matching import Cycle, Join, inherit_chain
+from dkronpy.core.planner.ancestry.reruns import find_side_parents
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
@@ -36,10 +39,6 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
 # in that step if it has room, or else in the next ones. A job that needs several parents collects their runs in
 # `JobState.met`.
 
-_Runs = tuple[ParentRun, ...]
-MAX_WAITING_RUNS_PER_PARENT: Final = 20
-"""Only a parent's newest runs wait for the runs of the other parents."""
-
 
 def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -> None:
     """Note in the run which dependent jobs have a condition that its result meets."""
@@ -53,8 +52,7 @@ def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -
 
 def _is_condition_met(job: Job | None, parent: str, success: bool) -> bool:
     dependency = None if job is None else job.dependency
-    condition = None if dependency is None else dependency.required_outcome(parent)
-    return condition is not None and condition.is_met(success=success)
+    return dependency is not None and dependency.is_met_by(parent, success=success)
 
 
 def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
@@ -86,42 +84,46 @@ def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: 
     dependency = None if job is None else job.dependency
     if dependency is None or parent.job not in dependency.names:
         return  # The job was edited or deleted in the meantime.
-    matched: Sequence[ParentRun] = (parent,)
-    if not dependency.needs_only_one_parent:
-        state = scheduler.state(name)
-        if scheduler.hold.active:
-            # Another cluster is scheduling, and only that one knows the other parents' runs.
-            met = (*state.met, parent)
-            matched = ()
-        else:
-            met, matched = match_parent_runs(dependency, state.met, parent)
+    needed = find_side_parents(name, scheduler.known_job, scheduler.dependents) if parent.chain.side_runs else ()
+    passed_on = with_side_runs(parent, (run for run in parent.chain.side_runs if run.job in needed))
+    state = scheduler.state(name)
+    if dependency.needs_only_one_parent:
+        _add_trigger(scheduler, step, name, [parent], inherit_chain([Cycle([passed_on])]), now)
+    elif scheduler.hold.active:
+        # Another cluster is scheduling, and only that one knows the other parents' runs.
+        step.set_state(scheduler.states, name, replace(state, met=(*state.met, parent)))
+    else:
+        kinship = Kinship(dependency, scheduler.known_job)
+        related = {job for each, line in kinship.lines.items() if {each} not in kinship.families for job in line}
+        arrived = {run.key for run in (*state.met, parent)}
+        join = Join(dependency, kinship, [run for run in runs_under_way(scheduler, related) if run.key not in arrived])
+        waiting, cycles = join.match(state.met, parent)
+        met = join.limit([passed_on if run is parent else run for run in waiting])
         step.set_state(scheduler.states, name, replace(state, met=met))
-    if matched:
-        group = scheduler.unused_run_id(name, now)
-        by = ", ".join(f"{run.job}/{run.group}" for run in matched)
-        record = TriggerRecord(now, Trigger.PARENT, by, parents=tuple(matched))
-        step.put_trigger(name, group, record)
-        scheduler.add_trigger(name, group, record)
-        scheduler.own_triggers.add((name, group))
+        if cycles:
+            runs = {run.job: run for cycle in cycles for run in cycle.runs}
+            _add_trigger(scheduler, step, name, [runs[each] for each in dependency.names], inherit_chain(cycles), now)
 
 
-def match_parent_runs(dependency: Dependency, met: Sequence[ParentRun], new: ParentRun) -> tuple[_Runs, _Runs]:
-    """Add a parent's `new` run to the runs that have `met` their conditions. Return the runs that still wait, and a
-    complete set of one run per parent if there is one.
+def _add_trigger(
+    scheduler: SchedulerState, step: Step, name: str, parents: Sequence[ParentRun], chain: ChainContext, now: TimeNs
+) -> None:
+    runs = fit_into_record([*(replace(run, chain=NO_CHAIN) for run in parents), *chain.side_runs])
+    chain = replace(chain, side_runs=runs[len(parents) :])
+    by = ", ".join(f"{run.job}/{run.group}" for run in parents)
+    record = TriggerRecord(now, Trigger.PARENT, by, parents=runs[: len(parents)], chain=chain)
+    group = scheduler.unused_run_id(name, now)
+    step.put_trigger(name, group, record)
+    scheduler.add_trigger(name, group, record)
+    scheduler.own_triggers.add((name, group))
 
-    The oldest run of each parent is used first. A run is dropped when all runs of another parent are more than the
-    window later, because it can never be matched."""
-    queues: dict[str, list[ParentRun]] = {name: [] for name in dependency.names}
-    for run in sorted(met if new in met else (*met, new), key=lambda run: (run.at, run.group)):
-        if run.job in queues:
-            queues[run.job].append(run)
-    matched: _Runs = ()
-    while not matched and all(queues.values()):
-        heads = tuple(queue[0] for queue in queues.values())
-        window_start = max(head.at for head in heads) - dependency.window
-        expired = [head for head in heads if head.at < window_start]
-        for head in expired or heads:
-            queues[head.job].pop(0)
-        matched = () if expired else heads
-    waiting = [run for queue in queues.values() for run in queue[-MAX_WAITING_RUNS_PER_PARENT:]]
-    return tuple(sorted(waiting, key=lambda run: (run.at, run.group))), matched
+
+def runs_under_way(scheduler: SchedulerState, jobs: Collection[str]) -> Iterator[ParentRun]:
+    """Yield the runs of these jobs that are about to start, have not ended, or have yet to trigger their dependents."""
+    for name in jobs:
+        for run in scheduler.runs.of_job(name):
+            if run.dependents or not run.is_complete:
+                yield ParentRun(name, run.group, chain=run.first.chain)
+    for name, group in scheduler.new_triggers if jobs else ():
+        if name in jobs and (record := scheduler.triggers.get((name, group))) and record.chain is not None:
+            yield ParentRun(name, group, chain=record.chain)

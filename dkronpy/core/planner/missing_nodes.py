@@ -59,13 +59,22 @@ class Blocker:
 
 
 def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None) -> tuple[list[str], Blocker | None]:
-    """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size."""
+    """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size.
+    A rerun that names its nodes needs all of them."""
     try:
         matches = scheduler.candidates.for_job(job)
     except ValueError as error:
         # Tags are checked when a job is written. A job that entered the store another way must not stop the plan.
         return [], Blocker(Reason.NO_TARGET, f"tags: {error}")
-    nodes = matches.pick(scheduler.rng, scheduler.deprioritized_nodes(job.name))
+    if run is not None and run.origin is not None and run.origin.nodes:
+        nodes = list(run.origin.nodes)
+        if unfit := sorted(set(nodes).difference(matches.alive, dict(matches.absent))):
+            detail = f"{join_names_with_verb(unfit, 'has', 'have')} left, or can no longer run the job"
+            return [], Blocker(Reason.NO_TARGET, detail)
+        if away := [node for node in nodes if node not in matches.in_session]:
+            return [], Blocker(Reason.NO_TARGET, absent_nodes=away)
+    else:
+        nodes = matches.pick(scheduler.rng, scheduler.deprioritized_nodes(job.name))
     if not nodes:
         away = matches.absent_labels or unknown_last_node(scheduler.state(job.name), scheduler.candidates)
         return [], Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing), away)

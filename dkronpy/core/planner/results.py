@@ -17,6 +17,7 @@ from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inve
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
 from dkronpy.core.options.checks import CheckStatus, check_status, is_check
+from dkronpy.core.planner.ancestry.parent_runs import describe_missing_data
 from dkronpy.core.planner.counters import count_execution
 from dkronpy.core.planner.dependents import remember_dependents, remove_from_store
 from dkronpy.core.planner.hooks import RunEnding
@@ -177,16 +178,27 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
     state = scheduler.state(job.name)
     status = run.status()
     success = status is JobStatus.SUCCESS
-    newest = run.group >= state.status_group
+    newest = _is_newest(state, run.first)
     if newest:
         group = min(run.group, scheduler.now)  # A run that started early must not hide later ones.
-        state = replace(state, status=status, status_group=group, check=run.worst_check_status())
+        state = replace(state, status=status, status_group=group, status_time=_status_time(run.first), check=run.worst_check_status())
     state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
     if success and job.ephemeral:
         state = replace(state, spent=True)
         scheduler.timeline.remove(job.name)
     step.set_state(scheduler.states, job.name, state)
     remember_dependents(scheduler, run, success=success)
+
+
+def _is_newest(state: JobState, run: Execution) -> bool:
+    """Return whether the run's result becomes the job's status. A rerun ranks by the time that it works for."""
+    if run.origin is not None and run.chain.rerun_at:
+        return run.rerun_of == state.status_group or run.chain_time >= (state.status_time or state.status_group)
+    return max(run.group, run.last) >= state.status_group or 0 < state.status_time < run.chain_time
+
+
+def _status_time(run: Execution) -> TimeNs:
+    return 0 if run.origin is None else min(run.chain_time, run.decided)
 
 
 def withdraw_if_refused(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
@@ -227,9 +239,9 @@ def _state_after_miss(scheduler: SchedulerState, job: Job, result: Execution) ->
     """Return the job's state after a missed run, which is not counted yet."""
     state = scheduler.state(job.name)
     group = max(result.group, result.last)
-    newest = group >= state.status_group
+    newest = _is_newest(state, result)
     if newest:
-        state = replace(state, status=JobStatus.FAILED, status_group=group)
+        state = replace(state, status=JobStatus.FAILED, status_group=group, status_time=_status_time(result))
     return scheduler.observer.on_missed(state, job, result, newest=newest)
 
 
@@ -279,6 +291,8 @@ def with_result(
     if len(data) > MAX_RETURN_DATA_CHARS - returned_chars:
         data = ""
         error = "; ".join(filter(None, (error, "the data that it returned is not kept: its run has too much")))
+    if note := describe_missing_data(execution):
+        error = "; ".join(filter(None, (error, note)))
     return replace(
         execution,
         state=report.state,

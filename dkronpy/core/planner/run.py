@@ -197,8 +197,10 @@ class Run:
         )
 
     def status(self) -> JobStatus:
-        """Return how the run ended, judged by the last attempt on each node."""
+        """Return how the run ended, judged by the last attempt on each node, including those that a rerun left out."""
         succeeded = [execution.success for execution in self.last_attempts()]
+        if self.origin is not None:
+            succeeded += [result.success for result in self.origin.kept]
         if all(succeeded):
             return JobStatus.SUCCESS
         return JobStatus.PARTIALLY_FAILED if any(succeeded) else JobStatus.FAILED

@@ -35,6 +35,7 @@ from dkronpy.core.values.units import TimeNs
 MAX_QUEUED_TRIGGERS: Final = 100
 """How many triggered runs can wait for a concurrency group, even if the job's `queue_limit` is lower."""
 
+_AUTOMATIC_TRIGGERS: Final = frozenset({Trigger.SCHEDULE, Trigger.PARENT})
 _REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 
 
@@ -81,7 +82,12 @@ def _start_or_queue(scheduler: SchedulerState, step: Step, job: Job, template: E
     nodes, missing = find_nodes(scheduler, job, template)
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
     blocker = find_blocker(scheduler, job, new=True)
-    refusal = None if blocker is None else _queue_refusal(scheduler, job, blocker, trigger, no_node=no_node)
+    refusal = None
+    if template.is_for_past:  # No later run makes up for this one, so it waits whatever the job's policy is.
+        if trigger is Trigger.PARENT and scheduler.is_paused:
+            blocker = blocker or Blocker(Reason.PAUSED)
+    elif blocker is not None:
+        refusal = _queue_refusal(scheduler, job, blocker, trigger, no_node=no_node)
     if refusal is not None:
         _skip(scheduler, step, template, refusal)
     elif missing is not None and no_node and (blocker is None or blocker.reason is Reason.NO_TARGET):
@@ -153,7 +159,7 @@ def _queue_refusal(
 ) -> Blocker | None:
     """Return why the job's concurrency policy doesn't let a blocked run wait in the queue, or None if it may. With
     `no_node`, the catch-up policy decides which fires wait."""
-    queued = len(scheduler.queue.by_job.get(job.name, ()))
+    queued = len(scheduler.queue.by_job.get(job.name, ())) - scheduler.queue.count_for_past(job.name)
     awaits_node = no_node and trigger is Trigger.SCHEDULE and blocker.reason is Reason.NO_TARGET
     if awaits_node and job.catchup.policy is CatchupPolicy.LATEST:
         return None  # This fire replaces the one that waits.
@@ -170,9 +176,9 @@ def _queue_refusal(
             queued -= fires
             max_queued = max(max_queued, MAX_QUEUED_TRIGGERS)
     match job.concurrency:
-        case Concurrency.FORBID if not queued and trigger is Trigger.SCHEDULE and _runs_only_backfills(scheduler, job):
-            return None  # A backfill must not cause a current fire to be skipped.
-        case Concurrency.FORBID if queued or blocker.reason is Reason.OVERLAP:
+        case Concurrency.FORBID if not queued and trigger in _AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job):
+            return None  # A backfill or a rerun must not cause a current run to be skipped.
+        case Concurrency.FORBID if queued or job.name in scheduler.runs.in_flight:
             return overlap
         case Concurrency.QUEUE_ONE if queued:
             return overlap
@@ -186,9 +192,9 @@ def _queue_refusal(
             return None
 
 
-def _runs_only_backfills(scheduler: SchedulerState, job: Job) -> bool:
-    """Return whether the job has runs in flight, and a backfill has started all of them."""
-    return {execution.trigger for execution in scheduler.runs.executions_in_flight(job.name)} == {Trigger.BACKFILL}
+def _has_current_run(scheduler: SchedulerState, job: Job) -> bool:
+    """Return whether the job has a run in flight that belongs to no backfill and no rerun."""
+    return not all(execution.is_for_past for execution in scheduler.runs.executions_in_flight(job.name))
 
 
 def launch_run(scheduler: SchedulerState, step: Step, job: Job, template: Execution, nodes: list[str]) -> None:
@@ -222,7 +228,8 @@ def _skip(scheduler: SchedulerState, step: Step, template: Execution, blocker: B
 
 
 def _record_without_running(scheduler: SchedulerState, step: Step, result: Execution) -> None:
-    result = replace(result, env={})
+    if result.origin is None:  # A rerun needs the variables of a trigger, but can look up those of a fire.
+        result = replace(result, env={})
     _add_run(scheduler, step, [result])
     step.decided.append(result)
     step.results.append((result, None))

@@ -85,12 +85,15 @@ def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now
         return Reason.PAUSED
     if record.kind is not Trigger.PARENT and not record.is_planned:
         return None
-    if scheduler.pause is not None and scheduler.pause.covers(record.at):
+    # A step after a backfill or a rerun is judged by the time that it works for, and waits for the end of a pause.
+    past_time = 0 if record.chain is None else record.chain.past_time
+    at = past_time or record.at
+    if not past_time and scheduler.pause is not None and scheduler.pause.covers(at):
         return Reason.PAUSED
-    if scheduler.exclusions.find(job, record.at) is not None:
+    if scheduler.exclusions.find(job, at) is not None:
         return Reason.EXCLUDED
-    begun = job.starts_at is None or record.at >= job.starts_at
-    expired = job.expires_at is not None and record.at > job.expires_at
+    begun = job.starts_at is None or at >= job.starts_at
+    expired = job.expires_at is not None and at > job.expires_at
     if not begun or expired or job.disabled:
         return Reason.DISABLED
     late = now - record.at
@@ -153,7 +156,7 @@ def _count_new_runs(state: JobState, runs: Sequence[Execution], digested: Digest
     newest = max(new, key=lambda run: run.group)
     if newest.group > state.status_group:
         status = JobStatus.SUCCESS if newest.success else JobStatus.FAILED
-        state = replace(state, status=status, status_group=newest.group)
+        state = replace(state, status=status, status_group=newest.group, status_time=0)
     return replace(state, imported=_import_position(new[-1]))
 
 

@@ -13,7 +13,10 @@ from msgspec.structs import replace
 from dkronpy.core.model.job_state import JobState, JobStatus, StandbyResults
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.planner.counters import add_counter_difference
-from dkronpy.core.planner.dependents import MAX_WAITING_RUNS_PER_PARENT, trigger_dependent
+from dkronpy.core.planner.dependents import trigger_dependent
+from typing import Final
+from dkronpy.core.planner.ancestry.matching import MAX_WAITING_RUNS_PER_PARENT
+from dkronpy.core.planner.ancestry.parent_runs import fit_into_record
 from dkronpy.core.planner.hooks import SchedulingHold
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
@@ -22,6 +25,9 @@ from dkronpy.features.alerts.routing.observer import AlertObserver
 from dkronpy.features.alerts.routing.outages import RunProblem, record_duration, record_problem, record_success
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.standby.model import with_replicated_fields
+
+_MAX_LEFTOVER_RUNS_BYTES: Final = 20_000
+"""The limit for the parents' runs in leftovers, which share a record with the runs that already wait."""
 
 
 @dataclass(slots=True)
@@ -95,7 +101,8 @@ def _extend_leftovers(before: JobState, after: JobState, now: TimeNs) -> Standby
         new = replace(new, outage=after.outage)
     # `met` lists the runs of parent jobs that count towards this job's next run.
     met = (*own.met, *(run for run in after.met if run not in before.met))
-    new = replace(new, met=met[-MAX_WAITING_RUNS_PER_PARENT:], spent=own.spent or after.spent > before.spent)
+    met = fit_into_record(met[::-1][:MAX_WAITING_RUNS_PER_PARENT], _MAX_LEFTOVER_RUNS_BYTES)[::-1]
+    new = replace(new, met=met, spent=own.spent or after.spent > before.spent)
     if new == own:
         return previous
     if previous is not None:
@@ -104,7 +111,7 @@ def _extend_leftovers(before: JobState, after: JobState, now: TimeNs) -> Standby
 
 
 def _with_status(state: JobState, source: JobState) -> JobState:
-    return replace(state, status=source.status, status_group=source.status_group, check=source.check)
+    return replace(state, status=source.status, status_group=source.status_group, status_time=source.status_time, check=source.check)
 
 
 # ---- The active cluster.
@@ -134,7 +141,7 @@ def _merge_leftovers(scheduler: SchedulerState, step: Step, name: str, leftovers
         step.finished_ephemeral_jobs.append(name)
     step.set_state(scheduler.states, name, replace(state, absorbed=leftovers))
     for parent in new.met:
-        if parent not in old.met:
+        if all(parent.key != run.key for run in old.met):
             trigger_dependent(scheduler, step, name, parent, now)
 
 

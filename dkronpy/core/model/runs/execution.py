@@ -48,8 +48,13 @@ class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """In a backfill or a rerun, the scheduled time of this step and of all later ones."""
     backfill: str = ""
     """The job whose backfill has started the chain."""
+    rerun_at: TimeNs = 0
+    """When the rerun was requested that this step is or follows, or 0."""
     side_runs: tuple[ParentRun, ...] = ()
     """In a rerun, the runs of the branches that are not repeated, for later steps that have several parents."""
+
+
+NO_CHAIN: Final = ChainContext()
 
 
 # This class is not in dependency.py, because the runner needs it and must not load that module's validation.
@@ -68,8 +73,17 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The JSON of each node that has returned any."""
     incomplete: bool = False
     """Whether parameters or return data are left out, because the store had no room for them."""
-    chain: ChainContext = ChainContext()
+    chain: ChainContext = NO_CHAIN
     """It is only kept until the dependent job starts."""
+
+    @property
+    def key(self) -> tuple[str, int]:
+        return self.job, self.group
+
+    @property
+    def ancestry(self) -> dict[str, int]:
+        """The `group` of this run and of those from which it descends, by job."""
+        return self.chain.ancestors | {self.job: self.group}
 
 
 class ExecutionState(StrEnum):

@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import ParentRun
+from dkronpy.core.model.runs.execution import Execution, ParentRun
 from dkronpy.core.planner.run import Run
 
 MAX_PARENT_RUNS_BYTES: Final = 48_000
 """The limit for the parents' runs in one record: a trigger, a run or a job's state."""
+MAX_RUN_BYTES_WITH_DATA: Final = 150_000
+"""A run with a larger record hands on no data, because one commit must hold both."""
 
 
 def as_parent_run(run: Run, job: Job | None) -> ParentRun:
     """Return a finished run of the job as its dependents see it."""
     names = () if job is None else [parameter.name for parameter in job.parameters]
-    return ParentRun(
+    parent = ParentRun(
         run.job,
         run.group,
         run.ended_at,
@@ -27,20 +29,47 @@ def as_parent_run(run: Run, job: Job | None) -> ParentRun:
         status=run.status().value,
         parameters={name: run.env[name] for name in names if name in run.env},
         return_data={result.node: result.return_data for result in run.node_results() if result.return_data},
+        # The previous leader may have stored a very large run without its results' details.
+        incomplete=any(each.success and not each.reported and each == each.without_details for each in run.last_attempts()),
         chain=run.first.chain,
     )
+    return parent if run.size <= MAX_RUN_BYTES_WITH_DATA else _without_data(parent)
+
+
+def with_side_runs(run: ParentRun, sides: Iterable[ParentRun]) -> ParentRun:
+    return replace(run, chain=replace(run.chain, side_runs=tuple(sides)))
+
+
+def describe_missing_data(execution: Execution) -> str:
+    """Return a note for an execution that lacks data of its parents, or else ""."""
+    if execution.origin is None or not (names := [run.job for run in execution.origin.parents if run.incomplete]):
+        return ""
+    return f"it ran without the return data and parameters of {', '.join(names)}: the store had no room for them"
 
 
 def encoded_size(value: object) -> int:
     return len(msgspec.json.encode(value))
 
 
-def trim_data(runs: Sequence[ParentRun]) -> tuple[ParentRun, ...]:
-    """Leave out the parameters and return data of as many runs as it takes to fit into a record, from the first on."""
-    excess = encoded_size(runs) - MAX_PARENT_RUNS_BYTES
-    trimmed = list(runs)
-    for index, run in enumerate(runs):
-        if excess > 0 and (run.parameters or run.return_data):
-            trimmed[index] = replace(run, parameters={}, return_data={}, incomplete=True)
-            excess -= encoded_size(run) - encoded_size(trimmed[index])
-    return tuple(trimmed)
+def fit_into_record(runs: Sequence[ParentRun], max_bytes: int = MAX_PARENT_RUNS_BYTES) -> tuple[ParentRun, ...]:
+    """Return as much of the runs as fits, given the most important first. Their data is left out before any run is."""
+    if encoded_size(runs) <= max_bytes:
+        return tuple(runs)
+    kept: list[ParentRun] = []
+    room = max_bytes
+    for run in map(_without_data, runs):
+        if (size := encoded_size(run)) > room:
+            break
+        kept.append(run)
+        room -= size
+    for index, bare in enumerate(kept):
+        if (size := encoded_size(runs[index]) - encoded_size(bare)) <= room:
+            kept[index] = runs[index]
+            room -= size
+    return tuple(kept)
+
+
+def _without_data(run: ParentRun) -> ParentRun:
+    if run.parameters or run.return_data:
+        run = replace(run, parameters={}, return_data={}, incomplete=True)
+    return with_side_runs(run, map(_without_data, run.chain.side_runs))

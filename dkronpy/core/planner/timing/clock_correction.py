@@ -197,6 +197,7 @@ def without_future_runs(state: JobState, now: TimeNs) -> JobState:
         last_good=state.last_good and replace(state.last_good, finished=min(state.last_good.finished, now)),
         last_bad=state.last_bad and replace(state.last_bad, finished=min(state.last_bad.finished, now)),
         status_group=min(state.status_group, now),
+        status_time=min(state.status_time, now),
         met=tuple(replace(run, at=min(run.at, now)) for run in state.met),
     )
 

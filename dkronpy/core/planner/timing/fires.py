@@ -8,6 +8,7 @@ from typing import Final
 
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.runs.execution import Reason
+from dkronpy.core.schedule import env_at
 from dkronpy.core.schedule import Schedule, ScheduleError, parse
 from dkronpy.core.schedule.base import CombinedSchedule, SchedulePart, ShiftedSchedule
 from dkronpy.core.schedule.hashing import hash_in_range
@@ -177,3 +178,13 @@ class FireTimeline:
         else:
             heapq.heapreplace(self._heap, (fire, name, generation))
         return time, job, schedule
+
+
+def schedule_env(job: Job, fire: TimeNs) -> dict[str, str]:
+    """Return the environment that the job's schedules add to this fire."""
+    if not any(entry.env for entry in job.schedules):
+        return {}
+    try:
+        return env_at(compile_schedule(job), fire)
+    except ScheduleError:
+        return {}  # This release can't read the job's schedules.
