@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Iterable
 from typing import Final
 
 import msgspec
@@ -18,9 +18,12 @@ from dkronpy.core.model.dependency import Dependency, ParentOutcome, RequiredPar
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.runs.execution import ParentRun
+from dkronpy.core.planner.ancestry.kinship import Kinship
+from dkronpy.core.planner.chains import find_reachable
 from dkronpy.core.values.units import TimeNs, format_duration
 from dkronpy.storage.catalog.chains import find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
+from dkronpy.storage.catalog.mirror import Mirror
 
 _OUTCOME_WORDS: Final = {
     ParentOutcome.SUCCESS: "success",
@@ -95,8 +98,9 @@ class GraphRoutes(ContextResource, tag="jobs"):
         dependency = job.dependency
         state = state_of(self._mirror, job.name)
         parents: list[GraphParentSchema] = []
+        pending = waiting_parent_runs(self._mirror, job, now)
         for parent in () if dependency is None else dependency.parents:
-            met = describe_parent_runs(run for run in pending_parent_runs(job, state, now) if run.job == parent.job)
+            met = describe_parent_runs(run for run in pending if run.job == parent.job)
             parents.append(GraphParentSchema(parent.job, parent.on, parent.job in self._mirror.jobs, met))
         return GraphJobSchema(
             name=job.name,
@@ -118,6 +122,23 @@ def pending_parent_runs(job: Job, state: JobState, now: TimeNs) -> list[ParentRu
     if dependency is None or dependency.needs_only_one_parent:
         return []
     return [run for run in state.met if run.at >= now - dependency.window and run.job in dependency.names]
+
+
+def waiting_parent_runs(mirror: Mirror, job: Job, now: TimeNs) -> list[ParentRun]:
+    """Return the parents' runs that count towards the job's next run, while it waits for other parents. Those of an
+    earlier cycle only wait for a rerun, and are left out."""
+    dependency = job.dependency
+    if dependency is None or dependency.needs_only_one_parent:
+        return []
+    kinship = Kinship(dependency, lambda name: mirror.jobs[name].value if name in mirror.jobs else None)
+
+    def counts(run: ParentRun) -> bool:
+        common = kinship.common_ancestors(run.job)
+        if any(run.ancestry.get(name, run.at) < state_of(mirror, name).status_group for name in common):
+            return False
+        return not common.isdisjoint(run.ancestry) or (run.chain.past_time or run.at) >= now - dependency.window
+
+    return [run for run in state_of(mirror, job.name).met if run.job in dependency.names and counts(run)]
 
 
 def describe_dependency(dependency: Dependency) -> str:

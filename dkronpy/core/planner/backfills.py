@@ -14,16 +14,16 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.records import MAX_BACKFILL_FIRES, Backfill, BackfillPolicy, BackfillProgress
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, Trigger, TriggerOrigin
-from dkronpy.core.planner.missing_nodes import find_nodes
 from dkronpy.core.planner.chains import find_reachable
 from dkronpy.core.planner.dependents import runs_under_way
+from dkronpy.core.planner.missing_nodes import find_nodes
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision, find_blocker
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule, schedule_env
-from dkronpy.core.schedule import Schedule, ScheduleError, env_at
+from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import TimeNs
 
 # ---- Selects the past fires that a backfill runs, by the job's definitions and records.
@@ -216,7 +216,9 @@ def _waits_for_dependents(scheduler: SchedulerState, name: str, backfill: Backfi
         started = backfill_progress(theirs, scheduler.state(other)).started
         if other != name and not theirs.cancelled and started < len(theirs.fires) and theirs.fires[started] < fire:
             waiting = (run.chain for job in later & steps_from(other) for run in scheduler.state(job).met)
-            if any(chain.backfill == name and theirs.fires[started] <= chain.time <= theirs.fires[-1] for chain in waiting):
+            if any(
+                chain.backfill == name and theirs.fires[started] <= chain.time <= theirs.fires[-1] for chain in waiting
+            ):
                 return True
     return False
 
@@ -226,5 +228,3 @@ def _can_start(scheduler: SchedulerState, step: Step, job: Job) -> bool:
         return False
     _, missing = find_nodes(scheduler, job)
     return missing is None or missing.reason is not Reason.NO_TARGET
-
-

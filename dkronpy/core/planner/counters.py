@@ -136,5 +136,15 @@ def restore_counters(state: JobState, backup: JobState) -> JobState:
 def reset_counters(state: JobState, now: TimeNs) -> JobState:
     empty = JobState(figures=RunStatistics(origin=now))
     counts = ("success_count", "error_count", "missed_count", "figures", "longest", "durations", "outputs", "imported")
-    results = ("last_success", "last_error", "last_missed", "last_good", "last_bad", "status", "status_group", "status_time", "check")
+    results = (
+        "last_success",
+        "last_error",
+        "last_missed",
+        "last_good",
+        "last_bad",
+        "status",
+        "status_group",
+        "status_time",
+        "check",
+    )
     return replace(state, **{field: getattr(empty, field) for field in (*counts, *results)})

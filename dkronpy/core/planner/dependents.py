@@ -5,17 +5,15 @@ The changes go into a step, which is one commit of limited size."""
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ParentRun, Trigger
-from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_record, with_side_runs
 from dkronpy.core.planner.ancestry.kinship import Kinship
 from dkronpy.core.planner.ancestry.matching import Cycle, Join, inherit_chain
+from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_record, with_side_runs
 from dkronpy.core.planner.ancestry.reruns import find_side_parents
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState

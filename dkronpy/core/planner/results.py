@@ -181,8 +181,16 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
     newest = _is_newest(state, run.first)
     if newest:
         group = min(run.group, scheduler.now)  # A run that started early must not hide later ones.
-        state = replace(state, status=status, status_group=group, status_time=_status_time(run.first), check=run.worst_check_status())
-    state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
+        state = replace(
+            state,
+            status=status,
+            status_group=group,
+            status_time=_status_time(run.first),
+            check=run.worst_check_status(),
+        )
+    # A rerun that mends only some of the failed nodes is neither a recovery nor another failure.
+    if success or not all(execution.success for execution in run.last_attempts()):
+        state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
     if success and job.ephemeral:
         state = replace(state, spent=True)
         scheduler.timeline.remove(job.name)

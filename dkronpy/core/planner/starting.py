@@ -176,7 +176,9 @@ def _queue_refusal(
             queued -= fires
             max_queued = max(max_queued, MAX_QUEUED_TRIGGERS)
     match job.concurrency:
-        case Concurrency.FORBID if not queued and trigger in _AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job):
+        case Concurrency.FORBID if (
+            not queued and trigger in _AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job)
+        ):
             return None  # A backfill or a rerun must not cause a current run to be skipped.
         case Concurrency.FORBID if queued or job.name in scheduler.runs.in_flight:
             return overlap

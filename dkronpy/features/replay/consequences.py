@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
 from itertools import groupby
 from typing import Final
 
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
 from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
+from dkronpy.core.planner.ancestry.kinship import Kinship
 from dkronpy.core.values.units import DurationNs, TimeNs, format_duration
 from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings
 from dkronpy.features.replay.recording import END_OF_TIME_NS, ClusterRecording, RecordedJob, RecordedRun, when_lost
 from dkronpy.features.replay.scenarios import ReplayScenario
 
+_RunKey = tuple[str, int]
 _NOT_TRIGGERED_TEXT: Final = "is not triggered"
 
 # ---- Retries. The API doesn't say which attempt a retry follows, so a run's retries are compared by attempt number.
@@ -96,13 +99,7 @@ def check_dependent(
     recording: ClusterRecording, record: RecordedJob, start: TimeNs, end: TimeNs, findings: ReplayFindings
 ) -> None:
     """Check a job's runs that parents have started in [start, end], and the parents' runs that ended then."""
-    names = {name for job in record.definitions for name in job.parents}
-    parents = {
-        (name, run.first.group): run
-        for name in sorted(names & recording.jobs.keys())
-        for run in recording.jobs[name].runs
-        if _is_complete(run, recording.jobs[name])
-    }
+    parents, gaps = _find_parent_runs(recording, record)
     unused = dict(parents)
     for run in record.runs:
         first = run.first
@@ -112,7 +109,7 @@ def check_dependent(
         if first.trigger is not Trigger.PARENT or not start <= first.fire <= end:
             continue
         if not keys or not all(key in parents for key in keys):
-            findings.add_unchecked(RecordingGap.PRUNED, record.name)
+            findings.add_unchecked(next((gaps[key] for key in keys if key in gaps), RecordingGap.PRUNED), record.name)
             continue
         jobs = record.possible_definitions(first.fire + 1)
         starting = next((job for job in jobs if any(_replay_triggered_runs(job, [parents[key] for key in keys]))), None)
@@ -123,6 +120,44 @@ def check_dependent(
             gap = None if starting is jobs[0] else RecordingGap.TIMING
             findings.add_agreement(DecisionTopic.DEPENDENT, record.name, gap)
     _check_unused(record, [run for run in unused.values() if start <= run.ended <= end], findings)
+
+
+def _find_parent_runs(
+    recording: ClusterRecording, record: RecordedJob
+) -> tuple[dict[_RunKey, RecordedRun], dict[_RunKey, RecordingGap]]:
+    """Return the finished runs of the job's parents that can be replayed, and why each of the others can't. The API
+    and release 0.3.0 only record a run's parents, so its other ancestors are looked up."""
+
+    def job_of(name: str) -> Job | None:
+        return recording.jobs[name].definitions[-1] if name in recording.jobs else None
+
+    kinships = [(job.dependency, Kinship(job.dependency, job_of)) for job in record.definitions if job.dependency]
+    jobs = {job for _, kinship in kinships for line in kinship.lines.values() for job in line} & recording.jobs.keys()
+    runs = {(name, run.first.group): run for name in sorted(jobs) for run in recording.jobs[name].runs}
+    common = defaultdict[str, set[str]](set)
+    for dependency, kinship in kinships:
+        for name in dependency.names:
+            common[name].update(() if dependency.needs_only_one_parent else kinship.common_ancestors(name))
+
+    @cache
+    def ancestors_of(key: _RunKey) -> dict[str, int]:
+        known = runs[key].first.chain.ancestors if key in runs else {}
+        return dict(sorted(item for each in known.items() for item in (each, *ancestors_of(each).items())))
+
+    parents: dict[_RunKey, RecordedRun] = {}
+    gaps: dict[_RunKey, RecordingGap] = {}
+    for key, run in runs.items():
+        first = run.first
+        if first.job not in common or not _is_complete(run, recording.jobs[first.job]):
+            continue
+        if first.is_for_past:
+            gaps[key] = RecordingGap.REQUEST
+        elif common[first.job] - {first.job, *ancestors_of(key)}:
+            gaps[key] = RecordingGap.PRUNED if first.trigger is Trigger.PARENT else RecordingGap.REQUEST
+        else:
+            origin = TriggerOrigin(chain=replace(first.chain, ancestors=ancestors_of(key)))
+            parents[key] = RecordedRun(replace(each, origin=origin) for each in run.executions)
+    return parents, gaps
 
 
 def _check_unused(record: RecordedJob, runs: Sequence[RecordedRun], findings: ReplayFindings) -> None:

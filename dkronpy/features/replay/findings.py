@@ -62,7 +62,7 @@ GAP_MESSAGES: Final = {
     RecordingGap.FORGOTTEN: "fires before the oldest record were not compared, "
     "because the history may have dropped them",
     RecordingGap.UNDECIDED: "the newest fires and results are not recorded yet",
-    RecordingGap.REQUEST: "runs were cancelled, or belong to a backfill",
+    RecordingGap.REQUEST: "runs were cancelled, or belong to a backfill, a rerun or a branch started by hand",
     RecordingGap.ELSEWHERE: "the job runs elsewhere",
     RecordingGap.UNREADABLE: "this release can't read a definition as the API shows it: replay a backup",
 }

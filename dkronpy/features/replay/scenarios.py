@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
@@ -81,7 +82,11 @@ class ReplayScenario:
         """End these runs of the job's parents one after the other. Yield the job's runs that they start."""
         scheduler = self._build_state(None)
         for executions in runs:
-            scheduler.adopt(Job(executions[0].job))
+            # The planner only has to see which parents are related, so all ancestors can pass for direct parents.
+            ancestors = tuple(map(Parent, executions[0].chain.ancestors))
+            scheduler.jobs[executions[0].job] = Job(
+                executions[0].job, depends_on=Dependency(ancestors) if ancestors else None
+            )
             for step in _finish_run(scheduler, executions, max(execution.finished or 0 for execution in executions)):
                 yield from (run for run in step.decided if run.job == self.job.name)
             for job, group in list(scheduler.runs):

@@ -14,7 +14,7 @@ from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import ChainContext, Execution, ExecutionState, ParentRun, Trigger, TriggerOrigin
 from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
@@ -156,6 +156,9 @@ def _read_executions(client: Client, job: str, since: TimeNs) -> list[Execution]
 
 def _parse_execution(document: _Json) -> Execution:
     parents = tuple(ParentRun(each["job"], each["group"]) for each in document["parents"])
+    chain = None
+    if document.get("scheduled_time", document["fire_time"]) != document["fire_time"]:
+        chain = ChainContext(_parse_time(document["chain_time"]), past_time=_parse_time(document["scheduled_time"]))
     return Execution(
         job=document["job_name"],
         group=document["group"],
@@ -173,7 +176,9 @@ def _parse_execution(document: _Json) -> Execution:
         exit_code=document["exit_code"],
         error=document["error"],
         epoch=document["epoch"],
-        origin=TriggerOrigin(document["triggered_by"], _parse_time(document["triggered_at"]), parents=parents),
+        origin=TriggerOrigin(
+            document["triggered_by"], _parse_time(document["triggered_at"]), parents=parents, chain=chain
+        ),
         last=_parse_time(document["last_fire_time"]),
         count=document["count"],
         concurrency_group=document["concurrency_group"],

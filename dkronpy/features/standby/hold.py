@@ -7,16 +7,16 @@ active cluster merges and then marks as `absorbed`. All this happens in the lead
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Final
 
 from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobState, JobStatus, StandbyResults
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.planner.counters import add_counter_difference
-from dkronpy.core.planner.dependents import trigger_dependent
-from typing import Final
 from dkronpy.core.planner.ancestry.matching import MAX_WAITING_RUNS_PER_PARENT
 from dkronpy.core.planner.ancestry.parent_runs import fit_into_record
+from dkronpy.core.planner.counters import add_counter_difference
+from dkronpy.core.planner.dependents import trigger_dependent
 from dkronpy.core.planner.hooks import SchedulingHold
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
@@ -111,7 +111,13 @@ def _extend_leftovers(before: JobState, after: JobState, now: TimeNs) -> Standby
 
 
 def _with_status(state: JobState, source: JobState) -> JobState:
-    return replace(state, status=source.status, status_group=source.status_group, status_time=source.status_time, check=source.check)
+    return replace(
+        state,
+        status=source.status,
+        status_group=source.status_group,
+        status_time=source.status_time,
+        check=source.check,
+    )
 
 
 # ---- The active cluster.

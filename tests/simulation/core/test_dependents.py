@@ -216,7 +216,9 @@ def test_a_disabled_dependent_is_recorded_as_skipped() -> None:
     (execution,) = groups(world, "both").values()
     assert (execution.state, execution.reason) == (ExecutionState.SKIPPED, Reason.DISABLED)
     assert parents_of(execution) == tuple(
-        ParentRun(name, *groups(world, name), at=e.finished or 0) for name in "ab" for e in groups(world, name).values()
+        ParentRun(name, *groups(world, name), e.finished or 0, e.fire, "success")
+        for name in "ab"
+        for e in groups(world, name).values()
     )
 
 

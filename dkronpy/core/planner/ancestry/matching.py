@@ -1,7 +1,7 @@
 """Decides which runs of its parents start a job that needs all of them.
 
-Parents with a common ancestor are a family. A cycle has one run of each, all from the same run of that ancestor, however
-far apart they end. The cycles of different families, such as the runs of unrelated parents, are matched by time."""
+Parents with a common ancestor are a family. A cycle has one run of each, all from the same run of that ancestor,
+however far apart they end. The cycles of different families, and so the runs of unrelated parents, are matched by time."""
 
 from __future__ import annotations
 
@@ -86,7 +86,9 @@ class Join:
 
     def _is_repeated(self, run: ParentRun, new: ParentRun) -> bool:
         """Return whether a rerun is about to replace this partner of the new run."""
-        return any(each.chain.rerun_at > run.chain.rerun_at and is_same_cycle(each, new) for each in self._leading_to(run.job))
+        return any(
+            each.chain.rerun_at > run.chain.rerun_at and is_same_cycle(each, new) for each in self._leading_to(run.job)
+        )
 
     def _leading_to(self, parent: str) -> list[ParentRun]:
         return [run for run in self.under_way if run.job in self.kinship.lines[parent]]
@@ -111,7 +113,7 @@ class Join:
         return not common or (self._may_stand_in(one, other, common) and self._may_stand_in(other, one, common))
 
     def _may_stand_in(self, outsider: ParentRun, run: ParentRun, common: Collection[str]) -> bool:
-        """Return whether a run from outside the cycle of `run`, such as one started by hand, may complete that cycle."""
+        """Return whether a run from outside the cycle of `run`, such as one started by hand, may complete it."""
 
         def began(each: ParentRun) -> TimeNs:
             return max((group for job, group in each.ancestry.items() if job in common), default=0)
@@ -137,7 +139,9 @@ class Join:
             queues = [[cycle for cycle in queue if cycle.ended >= start] for queue in queues]
         return []
 
-    def _match_by_scheduled_time(self, options: Sequence[Sequence[Cycle]], sides: Collection[tuple[str, int]]) -> list[Cycle]:
+    def _match_by_scheduled_time(
+        self, options: Sequence[Sequence[Cycle]], sides: Collection[tuple[str, int]]
+    ) -> list[Cycle]:
         """Return the cycles that are scheduled nearest to the new one, since the end of a backfill or a rerun says
         nothing. The side runs of a rerun are known to belong with it."""
         (new, *_), *others = options

@@ -30,7 +30,9 @@ def as_parent_run(run: Run, job: Job | None) -> ParentRun:
         parameters={name: run.env[name] for name in names if name in run.env},
         return_data={result.node: result.return_data for result in run.node_results() if result.return_data},
         # The previous leader may have stored a very large run without its results' details.
-        incomplete=any(each.success and not each.reported and each == each.without_details for each in run.last_attempts()),
+        incomplete=any(
+            each.success and not each.reported and each == each.without_details for each in run.last_attempts()
+        ),
         chain=run.first.chain,
     )
     return parent if run.size <= MAX_RUN_BYTES_WITH_DATA else _without_data(parent)

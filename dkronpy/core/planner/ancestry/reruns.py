@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.dependency import find_ancestors
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, TriggerOrigin
-from dkronpy.core.planner.ancestry.parent_runs import MAX_RUN_BYTES_WITH_DATA, as_parent_run, encoded_size, fit_into_record, with_side_runs
 from dkronpy.core.planner.ancestry.kinship import is_same_cycle
-from dkronpy.core.values.fields import SpecError
-from typing import Final
-from dkronpy.core.planner.timing.fires import schedule_env
+from dkronpy.core.planner.ancestry.parent_runs import (
+    MAX_RUN_BYTES_WITH_DATA,
+    as_parent_run,
+    encoded_size,
+    fit_into_record,
+    with_side_runs,
+)
 from dkronpy.core.planner.chains import JobLookup, find_reachable
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.timing.fires import schedule_env
+from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import TimeNs
 
 _MAX_SIDE_RUNS_BYTES: Final = 36_000
@@ -59,6 +64,8 @@ def build_rerun(
         kept=tuple(result for result in run.node_results() if nodes and result.node not in nodes),
     )
     if len(sides) < len(newest) or encoded_size(record) > MAX_RUN_BYTES_WITH_DATA:
-        problem = "needs more results of other steps and nodes than can be stored: run the first step again on all nodes"
+        problem = (
+            "needs more results of other steps and nodes than can be stored: run the first step again on all nodes"
+        )
         raise SpecError([("run", problem)])
     return record

@@ -8,8 +8,7 @@ from typing import Final
 
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.runs.execution import Reason
-from dkronpy.core.schedule import env_at
-from dkronpy.core.schedule import Schedule, ScheduleError, parse
+from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
 from dkronpy.core.schedule.base import CombinedSchedule, SchedulePart, ShiftedSchedule
 from dkronpy.core.schedule.hashing import hash_in_range
 from dkronpy.core.values.units import SECOND, TimeNs

@@ -116,6 +116,8 @@ def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeN
         return OutageKind.LONG, f"it has been running for {format_whole_seconds(now - execution.started)}; {usual}"
     if execution.trigger not in _AUTOMATIC_TRIGGERS or execution.attempt > 1 or execution.reason == Reason.NO_REPORT:
         return None  # an external run that has not reported (NO_REPORT) has its own deadline
+    if execution.is_for_past:
+        return None  # like the backfill or the rerun that it follows, it waits for its turn
     late = now - execution.fire
     may_queue = execution.reason in _QUEUED_REASONS and late <= job.grace + QUEUED_EXTRA_GRACE_NS
     if late <= job.grace or (may_queue and not alerts.is_urgent(job)):

@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
-from dkronpy.core.model.dependency import Dependency, Parent
+from collections.abc import Sequence
+
+from dkronpy.core.model.dependency import Dependency, Parent, ParentMatch
 from dkronpy.core.model.runs.execution import ParentRun
-from dkronpy.core.planner.dependents import MAX_WAITING_RUNS_PER_PARENT, match_parent_runs
+from dkronpy.core.planner.ancestry.kinship import Kinship
+from dkronpy.core.planner.ancestry.matching import MAX_WAITING_RUNS_PER_PARENT, Join
 
 AB = Dependency((Parent("a"), Parent("b")), window=10)
+
+
+def match_parent_runs(dependency: Dependency, met: Sequence[ParentRun], new: ParentRun):
+    join = Join(dependency, Kinship(dependency, lambda _: None))
+    waiting, cycles = join.match(met, new)
+    return join.limit(waiting), tuple(sorted((run for cycle in cycles for run in cycle.runs), key=lambda run: run.job))
 
 
 def feed(dependency: Dependency, *runs: tuple[str, int]) -> tuple[list[list[tuple[str, int]]], list[tuple[str, int]]]:
@@ -22,6 +31,11 @@ def feed(dependency: Dependency, *runs: tuple[str, int]) -> tuple[list[list[tupl
 
 def test_the_oldest_runs_count_together() -> None:
     assert feed(AB, ("a", 1), ("a", 2), ("b", 3), ("b", 4)) == ([[("a", 1), ("b", 3)], [("a", 2), ("b", 4)]], [])
+
+
+def test_a_job_can_ask_for_the_newest_runs() -> None:
+    newest = Dependency(AB.parents, window=10, match=ParentMatch.NEWEST)
+    assert feed(newest, ("a", 1), ("a", 2), ("b", 3), ("b", 4)) == ([[("a", 2), ("b", 3)]], [("b", 4)])
 
 
 def test_the_window_includes_its_end() -> None:
