@@ -51,7 +51,13 @@ def count_execution(state: JobState, execution: Execution, digested: DigestPosit
     statistics = _add_to_statistics(state.figures, execution, digested)
     started = execution.started
     summary = ExecutionSummary(
-        execution.id, execution.fire, started, finished, execution.exit_code, execution.usage, execution.reported
+        execution.id,
+        execution.scheduled_time,
+        started,
+        finished,
+        execution.exit_code,
+        execution.usage,
+        execution.reported,
     )
     if execution.success:
         return replace(
