@@ -450,6 +450,7 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
   /v1/calendar/preview:
     post:
       operationId: previewCalendar
@@ -2174,6 +2175,7 @@ paths:
       tags: [executions]
       summary: End an execution by sending TERM to its whole process group, and KILL after its grace period. Returns the execution. It
         may not have ended yet.
+      description: An execution that has not started is ended too, and no retry follows. The job may have been deleted.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       - {$ref: '#/components/parameters/Execution'}

@@ -12,7 +12,7 @@ import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base import responses
-from dkronpy.api.base.access import Visibility, author_of
+from dkronpy.api.base.access import Visibility, author_of, caller
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import ETAG, NEXT_CURSOR, STRING, Doc, HttpHeader, JobDocument, JsonObject, schema_ref
 from dkronpy.api.base.execution_reader import ExecutionReader
@@ -219,18 +219,24 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         (result,) = await describe_with_output(self._context, request, [execution], output_tail(limit, 1))
         return result
 
-    @route("GET /v1/busy", Permission.VIEW)
+    @route("GET /v1/busy", Permission.VIEW, errors=[503])
     async def busy(self, request: Request) -> responses.CountedList[ExecutionSchema]:
         """The running executions in the whole cluster, oldest first."""
-        sees = self._visibility_of(request).sees
-        running = [run for run in self._mirror.in_flight() if run.state is not ExecutionState.QUEUED and sees(run.job)]
+        running = [run for run in self._mirror.in_flight() if run.state is not ExecutionState.QUEUED]
+        jobs = {run.job for run in running}
+        visible = {job for job in jobs if await self._allows_even_if_deleted(request, Permission.VIEW, job)}
+        running = [run for run in running if run.job in visible]
         running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
         return responses.respond_counted(request, [describe_execution(execution, None) for execution in running])
 
     @route("POST /v1/jobs/{job}/executions/{execution}/kill", Permission.RUN, errors=[409, 503, 507])
     async def kill_execution(self, request: Request, name: JobName, id: ExecutionId) -> ExecutionSchema:
         """End an execution by sending TERM to its whole process group, and KILL after its grace period. Returns the
-        execution. It may not have ended yet."""
+        execution. It may not have ended yet.
+
+        An execution that has not started is ended too, and no retry follows. The job may have been deleted."""
+        if not await self._allows_even_if_deleted(request, Permission.RUN, name):
+            raise responses.no_job(name)
         execution = await require_execution(self._context, name, id)
         if execution.state.is_final:
             raise responses.HttpError(409, f"the execution has already ended: {execution.state}")
@@ -238,6 +244,14 @@ class ExecutionRoutes(ContextResource, tag="executions"):
             raise responses.HttpError(409, f"the execution runs on {execution.node}, outside the cluster: end it there")
         await self._catalog.requests.kill(execution.key, by=author_of(request))
         return describe_execution(execution, None)
+
+    async def _allows_even_if_deleted(self, request: Request, permission: Permission, name: str) -> bool:
+        """Runs outlive their job. Roles that select jobs by owner or metadata then go by its last definition."""
+        allowed = self._visibility_of(request).allows(permission, name)
+        if allowed or name in self._mirror.jobs:
+            return allowed
+        definitions = [edit.job for edit in await self._catalog.jobs.list_edits(name) if edit.job is not None]
+        return bool(definitions) and caller(request).access.allows(permission, name, definitions[-1])
 
     @route("DELETE /v1/jobs/{job}/executions", Permission.EDIT, errors=[503, 507])
     async def clear_executions(

@@ -160,8 +160,20 @@ def show_job(context: CommandContext, arguments: Namespace) -> None:
 
 
 def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
-    deleted = map(context.client.delete_job, arguments.names)
-    context.output.print_each(deleted, lambda job: f"Deleted job {job['name']}.")
+    from dkronpy.cli.runs.unfinished import note_deleted
+
+    deleted: list[Job] = []
+
+    def delete(name: str) -> Job:
+        deleted.append(context.client.delete_job(name))
+        return deleted[-1]
+
+    try:
+        context.output.print_each(map(delete, arguments.names), lambda job: f"Deleted job {job['name']}.")
+    finally:
+        for job in deleted:
+            if job["running"]:
+                note_deleted(context, job["name"])
 
 
 def take_job(context: CommandContext, arguments: Namespace) -> None:
@@ -171,8 +183,14 @@ def take_job(context: CommandContext, arguments: Namespace) -> None:
 
 
 def toggle_job(context: CommandContext, arguments: Namespace) -> None:
+    from dkronpy.cli.runs.unfinished import note_disabled
+
     job = context.client.toggle_job(arguments.name)
     context.output.print_result(job, f"{'Disabled' if job['disabled'] else 'Enabled'} job {job['name']}.")
+    if job["disabled"] and job["running"] and job["executor"] != "external":
+        if job.get("waiting"):
+            context.note("Its queued runs are skipped, except those that somebody has asked for.")
+        note_disabled(context, job["name"])
 
 
 def list_next_fires(context: CommandContext, arguments: Namespace) -> None:

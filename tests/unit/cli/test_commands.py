@@ -332,10 +332,12 @@ def test_several_runs_are_listed_by_their_ids(dkron: Dkron, server: FakeServer) 
 
 
 def test_deleting_stops_at_a_missing_job(dkron: Dkron, server: FakeServer) -> None:
-    server.on("DELETE", "/v1/jobs/a", make_job("a"))
+    server.on("DELETE", "/v1/jobs/a", make_job("a", running=1))
+    server.on("GET", "/v1/busy", [make_execution(job, 5, state="running") for job in "ac"])
     result = dkron("job", "delete", "a", "b", "c")
     assert (result.code, result.out) == (3, "Deleted job a.\n")
-    assert [request.path for request in server.requests] == ["/v1/jobs/a", "/v1/jobs/b"]
+    assert [request.path for request in server.requests if request.method == "DELETE"] == ["/v1/jobs/a", "/v1/jobs/b"]
+    assert re.findall("dkron execution kill (.*)", result.err) == ["a 5-1-n1"]
 
 
 def test_taking_a_job_over(dkron: Dkron, server: FakeServer) -> None:
@@ -365,6 +367,21 @@ def test_a_job_missing_from_its_directory(dkron: Dkron, server: FakeServer) -> N
 def test_toggle_reports_the_new_state(dkron: Dkron, server: FakeServer) -> None:
     server.on("POST", "/v1/jobs/a/toggle", make_job("a", disabled=True))
     assert dkron("job", "toggle", "a").out == "Disabled job a.\n"
+
+
+def test_toggle_says_which_runs_continue(dkron: Dkron, server: FakeServer) -> None:
+    server.on("POST", "/v1/jobs/a/toggle", make_job("a", disabled=True, running=3, waiting=2))
+    unlisted = dkron("job", "toggle", "a")
+    assert unlisted.code == 0
+    assert mentions(unlisted.err, "may continue")
+    runs = [
+        make_execution("a", 7, state="queued") | {"id": "7-0", "attempt": 0, "trigger": "manual"},
+        make_execution("a", 6, state="queued") | {"id": "6-0", "attempt": 0, "trigger": "schedule"},
+        make_execution("a", 5, state="running", trigger="backfill"),
+    ]
+    server.on("GET", "/v1/jobs/a/executions", runs)
+    commands = re.findall("dkron (.*)", dkron("job", "toggle", "a").err)
+    assert commands == ["backfill cancel a", "execution kill a 7-0", "execution kill a 5-1-n1"]
 
 
 # job run

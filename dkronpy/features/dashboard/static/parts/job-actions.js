@@ -7,14 +7,22 @@ const MOST = 1000;
 
 export const setDisabled = (name, disabled) => ask('PATCH', jobPath(name), { body: { disabled } });
 
-/** End all runs of a job that are in progress or waiting. */
+export const AFTER_DISABLING = 'Runs that are in progress or were started by hand continue: choose End to stop them. Other waiting runs are skipped.';
+
+/** End all runs of a job. Those that wait go first, or they would start in place of the others. */
 export async function endRuns(name) {
-  const runs = await get(jobPath(name, 'executions'), { status: IN_PROGRESS, output_size_limit: 0, limit: MOST });
-  await Promise.all(runs.map((run) => post(jobPath(name, 'executions', run.id, 'kill'), {})));
+  for (const status of ['queued', IN_PROGRESS]) {
+    const runs = await get(jobPath(name, 'executions'), { status, output_size_limit: 0, limit: MOST });
+    await Promise.all(runs.map((run) => post(jobPath(name, 'executions', run.id, 'kill'), {}).catch((error) => {
+      const hasMovedOn = run.attempt ? error.status === 409 && !run.external_id : [404, 409].includes(error.status);
+      if (!hasMovedOn) throw error;
+    })));
+  }
 }
 
-export function turn({ name, disabled }) {
-  return attempt(() => setDisabled(name, !disabled), `${name} is ${disabled ? 'enabled' : 'disabled'}.`);
+export function turn({ name, disabled, running, executor }) {
+  const rest = !disabled && running && executor !== 'external' ? ` ${AFTER_DISABLING}` : '';
+  return attempt(() => setDisabled(name, !disabled), `${name} is ${disabled ? 'enabled' : 'disabled'}.${rest}`);
 }
 
 export async function endAfterAsking({ name }) {

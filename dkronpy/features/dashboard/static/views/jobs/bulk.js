@@ -4,23 +4,24 @@ import { may } from '../../core/access.js';
 import { ask, jobPath, postOnce } from '../../core/api.js';
 import { confirm, toast } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
-import { endRuns, setDisabled } from '../../parts/job-actions.js';
+import { AFTER_DISABLING, endRuns, setDisabled } from '../../parts/job-actions.js';
 import { askToSilence } from '../../parts/silence-dialog.js';
 
 const AT_ONCE = 6;
+const AFTER_DELETING = 'Runs in progress continue: to stop them, choose End first.';
 /** `need`: what the user must be allowed to do. */
 const ACTIONS = [
   { word: 'Run', need: 'run', past: 'started', icon: 'play', act: (name) => postOnce(jobPath(name, 'run')) },
   { word: 'Enable', need: 'edit', past: 'enabled', icon: 'check', act: (name) => setDisabled(name, false) },
-  { word: 'Disable', need: 'edit', past: 'disabled', icon: 'power', act: (name) => setDisabled(name, true) },
+  { word: 'Disable', need: 'edit', past: 'disabled', icon: 'power', note: AFTER_DISABLING, act: (name) => setDisabled(name, true) },
   { word: 'End', need: 'run', past: 'ended', icon: 'stop', act: endRuns },
-  { word: 'Delete', need: 'edit', past: 'deleted', icon: 'trash', danger: true, act: (name) => ask('DELETE', jobPath(name)) },
+  { word: 'Delete', need: 'edit', past: 'deleted', icon: 'trash', danger: true, note: AFTER_DELETING, act: (name) => ask('DELETE', jobPath(name)) },
 ];
 
 export function Bulk({ names, done }) {
   const all = names.length === 1 ? '1 job' : `${names.length} jobs`;
-  const perform = async ({ word, past, danger, act }) => {
-    const text = `${word} ${names.length > 5 ? all : names.join(', ')}?`;
+  const perform = async ({ word, past, danger, note, act }) => {
+    const text = `${word} ${names.length > 5 ? all : names.join(', ')}?${note ? ` ${note}` : ''}`;
     if (!(await confirm(`${word} ${all}`, text, { action: word, danger }))) return;
     const failures = await each(names, act);
     if (failures.length) toast(`${names.length - failures.length} ${past}; ${failures.length} failed: ${failures[0]}`, true);

@@ -1,0 +1,55 @@
+"""Tells the user which runs continue after their job was disabled or deleted, and how to end them."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import sanitize
+from dkronpy.client import ClientError
+
+if TYPE_CHECKING:
+    from dkronpy.client import Execution
+
+_UNFINISHED_QUERY: Final = {"status": "queued,dispatched,running", "output_size_limit": "0"}
+
+
+def note_deleted(context: CommandContext, job: str) -> None:
+    running = _fetch(context, job, context.client.busy)
+    _note_continuing(context, job, [each for each in running if each["job_name"] == job])
+
+
+def note_disabled(context: CommandContext, job: str) -> None:
+    # The newest come first, so ending them in this order starts none that waits.
+    unfinished = _fetch(context, job, lambda: context.client.executions(job, _UNFINISHED_QUERY))
+    if any(each["trigger"] == "backfill" for each in unfinished):
+        context.note(f"The backfill of {job} continues. To end it: dkron backfill cancel {job}")
+    continuing = [each for each in unfinished if each["attempt"] or each["trigger"] not in ("schedule", "parent")]
+    _note_continuing(context, job, continuing)
+
+
+def note_disabled_by_changes(context: CommandContext, rows: Iterable[Mapping[str, Any]]) -> None:
+    """Call `note_disabled` for the jobs that these results of `Client.apply` have disabled."""
+    for row in rows:
+        is_changed_job = row["kind"] == "job" and row["action"] == "changed"
+        if is_changed_job and any(change["field"] == "disabled" and change["new"] for change in row["changes"]):
+            note_disabled(context, row["name"])
+
+
+def _fetch(context: CommandContext, job: str, read: Callable[[], Iterable[Execution]]) -> list[Execution]:
+    try:
+        return [each for each in read() if not each.get("external_id")]  # The others can't be killed from here.
+    except ClientError as error:  # The job has been changed, so the command must not fail.
+        context.warn(f"runs of {job} may continue, but they can't be listed: {error}")
+        return []
+
+
+def _note_continuing(context: CommandContext, job: str, executions: Sequence[Execution]) -> None:
+    if len(executions) == 1:
+        context.note(f"A run of {job} continues. To end it:")
+    elif executions:
+        context.note(f"{len(executions)} executions of {job} continue. To end them:")
+    for execution in executions:
+        context.note(sanitize(f"  dkron execution kill {job} {shlex.quote(execution['id'])}"))
