@@ -101,7 +101,8 @@ class Runner:
                 self._start_tasks.add(task)
                 task.add_done_callback(self._on_start_done)
             case protocol.RunnerKill():
-                agent.send(RunnerReply(message.call, done=self._executions.kill(message.key, force=message.force)))
+                # The start may have arrived in the same read. Its task must accept the execution first.
+                self._loop.call_soon(self._kill, agent, message)
             case protocol.RunnerAck():
                 self._executions.ack(message.keys)
                 agent.send(RunnerReply(message.call))
@@ -141,6 +142,9 @@ class Runner:
         else:
             rejected = await self._executions.start(message.orders)
         agent.send(RunnerReply(message.call, rejected))
+
+    def _kill(self, agent: MessageSocket, message: protocol.RunnerKill) -> None:
+        agent.send(RunnerReply(message.call, done=self._executions.kill(message.key, force=message.force)))
 
     def _on_start_done(self, task: asyncio.Task[None]) -> None:
         self._start_tasks.discard(task)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory, KillExecution
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.planner.results import MAX_ERROR_CHARS, find_never_started, with_result
 from dkronpy.core.values.units import TimeNs
@@ -50,6 +50,7 @@ class HistoryWriter:
     _feed: OutputFeed
     _on_stored: Callable[[StoredBatch], None]
     _before_output: Callable[[Sequence[OutputChunk]], Awaitable[None]]
+    _send_kills: Callable[[Sequence[KillExecution]], None]
 
     def __post_init__(self) -> None:
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
@@ -90,7 +91,7 @@ class HistoryWriter:
 
     def add_inventory(self, node: str, inventory: Inventory, now: TimeNs) -> None:
         """Compare a reconnected node's list of executions with those that were declared lost until `now`, and record
-        the ones that never started as missed."""
+        the ones that never started as missed. Kill those that a user tried to kill while the node was away."""
         self._inventories.append((node, inventory, now))
         self._wake.set()
 
@@ -191,9 +192,11 @@ class HistoryWriter:
     async def _correct_losses(self, node: str, inventory: Inventory, at: TimeNs) -> None:
         await self._history.catch_up()
         query = ExecutionQuery(node=node, states=frozenset({ExecutionState.LOST}))
+        known = {status.key for status in inventory.executions}
         cursor = None
         while True:
             page = await self._history.query(query, limit=MAX_BATCH_ITEMS, cursor=cursor)
+            self._send_kills([KillExecution(e.key) for e in page.executions if e.ended_by and e.key in known])
             if missed := find_never_started(page.executions, inventory, at):
                 await self._write(missed, ())
             if (cursor := page.cursor) is None:

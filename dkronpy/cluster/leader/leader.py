@@ -23,7 +23,7 @@ from dkronpy.cluster.leader.sessions import NodeSession, NodeSessions
 from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
 from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.cluster.metrics import LeaderView
-from dkronpy.core.model.nodes.messages import ExecutionStarted
+from dkronpy.core.model.nodes.messages import ExecutionStarted, KillExecution
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import OutputChunk
 from dkronpy.core.planner.counters import DigestPosition
@@ -73,7 +73,9 @@ class Leader:
         self._wake = asyncio.Event()
         observe_commit = resources.metrics.commit_seconds.observe
         self._committer = Committer(resources.store, resources.keys, epoch, resources.mirror.cursor, observe_commit)
-        self._history = HistoryWriter(history, resources.catalog.feed, self._acknowledge, self._before_output)
+        self._history = HistoryWriter(
+            history, resources.catalog.feed, self._acknowledge, self._before_output, self._send_kills
+        )
         self.sessions = NodeSessions(
             epoch.value,
             scheduler.inbox,
@@ -220,6 +222,9 @@ class Leader:
         self._statistics.on_commit(step.states)
         self._resources.metrics.record_step(step)
         self._resources.failure_log.add(execution for execution, _ in step.results)
+
+    def _send_kills(self, kills: Sequence[KillExecution]) -> None:
+        self.sessions.send_kills(kills)
 
     def _on_started(self, message: ExecutionStarted) -> None:
         for task in self._tasks:

@@ -13,6 +13,7 @@ from typing import Protocol, TypeVar
 import msgspec
 
 from dkronpy.cluster.election.clocks import measure_clock_offset
+from dkronpy.cluster.leader.held_results import HeldResults
 from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
 from dkronpy.cluster.leader.migration_requests import PendingNodeRequests
 from dkronpy.cluster.rpc.channel import ClockOffset, KeyProvider
@@ -22,7 +23,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import Attach, Dispatch, ExecutionEnded, ExecutionKey, Inventory, ToLeader
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.options import hidden_options
-from dkronpy.core.options.later_options import describe_newer_option, find_newer_option
+from dkronpy.core.options.later_options import describe_newer_option
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.planner.step import Inbox, PendingDispatch
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
@@ -173,6 +174,7 @@ class NodeSessions:
         self._lease_requests: dict[str, int] = {}
         """The time of each node's newest request for a start lease, until the lease is granted."""
         self._open: dict[str, NodeSession] = {}
+        self._results: dict[str, HeldResults] = {}
         self._disconnected_since: dict[str, float] = {}
         """The event loop time at which `seconds_disconnected` first found each node without a session."""
 
@@ -181,6 +183,7 @@ class NodeSessions:
         session = connect(Attach(f"{self.epoch}-{node}-{self._now()}", self.epoch, self._leader))
         self._forget(node)
         self._open[node] = session
+        self._results[node] = HeldResults(self._deliver_result)
         self._disconnected_since.pop(node, None)
         self._wake()
         return session
@@ -193,6 +196,8 @@ class NodeSessions:
             self._wake()
 
     def _forget(self, node: str) -> None:
+        if node in self._results:
+            self._results.pop(node).release_all()
         self.spools.pop(node, None)
         self.executors_by_node.pop(node, None)
         self._lease_requests.pop(node, None)
@@ -224,12 +229,14 @@ class NodeSessions:
         match message:
             case ExecutionEnded(key):
                 self.unconfirmed.pop(key, None)
-                self._inbox.ended.append(message)
+                # An outage of the history must not delay retries, dependents and queued runs.
+                self._results[session.node].add(message, may_wait=not self._history.unavailable_seconds)
             case messages.ExecutionStarted(key):
                 self.unconfirmed.pop(key, None)
                 self._inbox.started[key] = message
                 self._on_started(message)
             case messages.OutputPart(key, offset, data):
+                self._results[session.node].on_output_received(key)
                 self._history.add_output(key, offset, data)
                 return
             case Inventory(spool):
@@ -251,6 +258,11 @@ class NodeSessions:
         if not self.unconfirmed:  # else the leader still waits for executions to start
             self._wake()
 
+    def _deliver_result(self, result: ExecutionEnded) -> None:
+        self._inbox.ended.append(result)
+        if not self.unconfirmed:
+            self._wake()
+
     # ---- to nodes
 
     def _grant_lease(self, session: NodeSession) -> None:
@@ -269,9 +281,8 @@ class NodeSessions:
             session = self._open.get(dispatch.node)
             if not planned.spool or session is None or session is not planned_for.get(dispatch.node):
                 continue
-            inventory = self._capabilities.get(dispatch.node)
-            knows_options = inventory is not None and inventory.knows_later_options
-            if not knows_options and (option := find_newer_option(dispatch.executor, dispatch.config)):
+            inventory = self._capabilities.get(dispatch.node) or Inventory("", ())
+            if option := inventory.find_unknown_option(dispatch):
                 self._refuse(dispatch, f"node {dispatch.node} doesn't know {describe_newer_option(option)}: upgrade it")
             elif (ready := self._with_secrets(dispatch, session)) is not None:
                 # A slow store may only just have confirmed the leader's own lease, so a grant may still be pending.
@@ -313,6 +324,7 @@ class NodeSessions:
         """Tell the nodes which of their output and results the history holds."""
         for key, offset in stored.output:
             if (session := self._open.get(key[3])) is not None:
+                self._results[session.node].on_output_stored(key, offset)
                 session.send(messages.OutputStored(key, offset))
         by_node: dict[str, list[ExecutionKey]] = {}
         for key in stored.reported:

@@ -39,6 +39,8 @@ async def load_scheduler_state(resources: LeaderResources, epoch: int) -> Schedu
     if fires_suspended := bool(resources.suspension.reason):
         content = _without_fires(content)
     scheduler = SchedulerState(content, epoch=epoch, rng=resources.rng, now=now, load_incrementally=True)
+    if fires_suspended:
+        scheduler.suspended_jobs = {name for name, job in mirror.jobs.items() if not job.value.disabled}
     unsubscribe = mirror.subscribe(concurrent_changes.extend)
     try:
         # Loading 100,000 jobs takes seconds. If the event loop were blocked that long, the other servers would replace
@@ -65,6 +67,10 @@ def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspe
     match change.kind:
         case "edits":
             inbox.edits.append((name, _unscheduled_edit(new) if fires_suspended else new))
+            if new.job is None or new.job.disabled:
+                scheduler.suspended_jobs.discard(name)
+            elif fires_suspended:
+                scheduler.suspended_jobs.add(name)
         case "jobs" | "activity" | "runs":  # most changes
             return False
         case "states":

@@ -8,12 +8,13 @@ import hashlib
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 
 import msgspec
 
 from dkronpy.cluster.node.execution_report import ExecutionReport
-from dkronpy.cluster.node.limits import check_limits
+from dkronpy.cluster.node.limits import check_limits, limit_parent_variables
 from dkronpy.cluster.node.reporter import ExecutionReporter
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch, DispatchRejected, ExecutionEnded, ExecutionKey
@@ -44,26 +45,31 @@ class DispatchQueue:
     def __post_init__(self) -> None:
         self._checks: dict[ExecutionKey, asyncio.Task[None]] = {}
         """The dispatches that are being checked against the limits."""
-        self._queue: asyncio.Queue[Dispatch] = asyncio.Queue()
+        self._queue: dict[ExecutionKey, Dispatch] = {}
+        self._wake = asyncio.Event()
 
     def add(self, dispatch: Dispatch, limits: NodeLimits) -> None:
         """Queue a dispatch once the limits allow it. The check may be slow, so it runs as a task of its own."""
         if limits == NO_LIMITS:
-            self._queue.put_nowait(dispatch)
+            self._enqueue(dispatch)
         elif dispatch.key not in self._checks:
             self._checks[dispatch.key] = asyncio.create_task(self._check(dispatch, limits), name="a dispatch's check")
+
+    def _enqueue(self, dispatch: Dispatch) -> None:
+        self._queue[dispatch.key] = dispatch
+        self._wake.set()
 
     def clear(self) -> None:
         while self._checks:
             self._checks.popitem()[1].cancel()
-        while not self._queue.empty():
-            self._queue.get_nowait()
+        self._queue.clear()
 
-    def kill_if_unchecked(self, key: ExecutionKey) -> bool:
-        """Kill an execution whose limits are still being checked, and return whether there was one."""
-        if key not in self._checks:
+    def kill_if_waiting(self, key: ExecutionKey) -> bool:
+        """Kill an execution that has not been handed to the runner yet, and return whether there was one."""
+        if key in self._checks:
+            self._checks.pop(key).cancel()
+        elif self._queue.pop(key, None) is None:
             return False
-        self._checks.pop(key).cancel()
         self._fail(key, "killed on request", ExecutionState.KILLED)
         return True
 
@@ -73,14 +79,15 @@ class DispatchQueue:
         if reason:
             self._fail(dispatch.key, f"node {self._node_name} refuses this run: its {reason}", refused=True)
         else:
-            self._queue.put_nowait(dispatch)
+            self._enqueue(limit_parent_variables(dispatch, limits))
 
     async def run(self) -> None:
         """Hand queued dispatches to the runner, until cancelled. Raises ConnectionError."""
         while True:
-            dispatches = [await self._queue.get()]
-            while not self._queue.empty() and len(dispatches) < MAX_DISPATCHES_PER_BATCH:
-                dispatches.append(self._queue.get_nowait())
+            while not self._queue:
+                self._wake.clear()
+                await self._wake.wait()
+            dispatches = [self._queue.pop(key) for key in list(islice(self._queue, MAX_DISPATCHES_PER_BATCH))]
             if not self._has_lease():
                 log.warning("can't start %d orders: the start lease has expired", len(dispatches))
                 for dispatch in dispatches:

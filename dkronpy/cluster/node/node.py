@@ -235,6 +235,7 @@ class Node:
             takes_questions=True,
             fault=self._runner_error,
             knows_later_options=True,
+            knows_scripts=True,
             limits=self._limits().for_announcement(),
         )
         self._send(inventory)
@@ -269,7 +270,7 @@ class Node:
                     else:
                         self._dispatches.add(dispatch, self._limits())
             case messages.KillExecution(key, force):
-                if not self._dispatches.kill_if_unchecked(key) and key in self._executions:
+                if not self._dispatches.kill_if_waiting(key) and key in self._executions:
                     task = asyncio.get_running_loop().create_task(self._client.kill(key, force=force))
                     task.add_done_callback(_log_failure)
             case messages.OutputStored(key, offset):

@@ -20,7 +20,7 @@ from dkronpy.core.planner.counters import reset_counters
 from dkronpy.core.planner.dependents import remove_from_store, start_dependents
 from dkronpy.core.planner.external_runs import apply_reports, check_external_runs
 from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired
-from dkronpy.core.planner.queued import skip_queued_run, start_queued
+from dkronpy.core.planner.queued import is_stopped_by_disabling, skip_queued_run, start_queued
 from dkronpy.core.planner.reassign import reassign
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision, dispatch_execution
@@ -111,7 +111,10 @@ def _take_inputs(scheduler: SchedulerState) -> None:
         scheduler.reports[name, id] = report
         scheduler.new_reports.append((name, id))
     while inbox.kills:
-        scheduler.request_kill(*inbox.kills.popleft())
+        key, by = inbox.kills.popleft()
+        scheduler.kills.setdefault(key, by)
+        scheduler.new_kills.append(key)  # A repeated request is sent again.
+    _forward_kills(scheduler)
     while inbox.backfills:
         scheduler.set_backfill(*inbox.backfills.popleft())
     while inbox.inventories:
@@ -170,6 +173,20 @@ def _ran_early(scheduler: SchedulerState, step: Step, name: str, fire: TimeNs) -
     return contains_fire(early, fire)
 
 
+def _forward_kills(scheduler: SchedulerState) -> None:
+    """Extend each kill to the executions that took its target's place before the leader saw the request. The request
+    stays in the store until they have ended, so that the next leader does the same."""
+    for key, by in list(scheduler.kills.items()):
+        execution = scheduler.runs.execution(key)
+        if execution is not None and not execution.state.is_final:
+            continue
+        successors = scheduler.runs.unfinished_successors(key)
+        for successor in successors:
+            scheduler.request_kill(successor, by)
+        if not successors and key not in scheduler.new_kills:
+            scheduler.new_kills.append(key)
+
+
 def _apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """End executions, drop queued runs and cancel triggers, as requested."""
     postponed: list[ExecutionKey] = []
@@ -179,20 +196,25 @@ def _apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if execution is None and not cancel_trigger(scheduler, step, key, now):
             postponed.append(key)
         elif execution is None or execution.state.is_final:
-            scheduler.kills.pop(key, None)
-            step.handled_requests.add(("kills", key))
+            if execution is not None and execution.state is ExecutionState.LOST:  # Its node may just have returned.
+                step.kills.append(KillExecution(key))
+            if not scheduler.runs.unfinished_successors(key):
+                scheduler.kills.pop(key, None)
+                step.handled_requests.add(("kills", key))
         elif execution.is_waiting:
             cancelled = replace(execution, ended_by=scheduler.kills.pop(key))
             skip_queued_run(scheduler, step, cancelled, Blocker(Reason.CANCELLED), now)
             step.handled_requests.add(("kills", key))
-        elif execution.state is ExecutionState.QUEUED:
-            error = "ended while it waited for its next attempt"
-            results.end_execution(
-                scheduler, step, replace(execution, state=ExecutionState.KILLED, finished=now, error=error), now
-            )
+        elif execution.state is ExecutionState.QUEUED or execution.is_unsent:
+            results.end_execution(scheduler, step, _killed_before_start(execution, now), now)
         else:
             step.kills.append(KillExecution(key, key in scheduler.forced_kills))
     scheduler.new_kills.extend(postponed)
+
+
+def _killed_before_start(execution: Execution, now: TimeNs) -> Execution:
+    error = f"ended while it waited for its {'next attempt' if execution.attempt > 1 else 'node'}"
+    return replace(execution, state=ExecutionState.KILLED, finished=now, error=error)
 
 
 def _reset_counters(scheduler: SchedulerState, step: Step) -> None:
@@ -276,7 +298,12 @@ def _withdraw_for_deleted_job(scheduler: SchedulerState, step: Step, execution: 
 
 def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
     """End the execution if it may no longer be dispatched, and return whether it was ended."""
-    if scheduler.is_from_trial_restore(execution.fire):
+    has_begun = execution.attempt > 1 or len(scheduler.runs[execution.job, execution.group].executions) > 1
+    if execution.key in scheduler.kills:
+        result = _killed_before_start(execution, now)
+    elif not has_begun and is_stopped_by_disabling(scheduler, job, execution):
+        result = Blocker(Reason.DISABLED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
+    elif scheduler.is_from_trial_restore(execution.fire):
         result = Blocker(Reason.PAUSED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
     elif is_dispatch_expired(scheduler, job, execution, now):
         result = Blocker(Reason.OUTSIDE_WINDOW).apply_to(execution, ExecutionState.MISSED, finished=now)

@@ -29,6 +29,8 @@ NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Start the queued runs that can start, in priority order, while the step has room."""
     queue = scheduler.queue
+    if queue.changed:
+        _skip_runs_of_disabled_jobs(scheduler, step, now)
     _end_expired(scheduler, step, now)
     if not queue.by_job or not queue.changed or scheduler.is_paused:
         return
@@ -48,6 +50,20 @@ def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     queue.changed = not step.has_room(2)
 
 
+def is_stopped_by_disabling(scheduler: SchedulerState, job: Job, run: Execution) -> bool:
+    """Return whether a run may not begin because its job is disabled. Runs that somebody has asked for still may."""
+    is_disabled = job.disabled and job.name not in scheduler.suspended_jobs
+    return is_disabled and run.trigger in (Trigger.SCHEDULE, Trigger.PARENT) and not job.is_external
+
+
+def _skip_runs_of_disabled_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    disabled = [job for job in map(scheduler.jobs.get, scheduler.queue.by_job) if job is not None and job.disabled]
+    for job in disabled:
+        for run in scheduler.runs.queued(job.name):
+            if step.has_room(2) and is_stopped_by_disabling(scheduler, job, run):
+                skip_queued_run(scheduler, step, run, Blocker(Reason.DISABLED), now)
+
+
 def _drop_obsolete(scheduler: SchedulerState, step: Step, name: str, now: TimeNs) -> Job | None:
     """Drop the job's queued runs that a newer one replaces, or all if it was deleted. Return the job if runs remain."""
     while (groups := scheduler.queue.by_job.get(name)) and step.has_room(2):
@@ -60,14 +76,19 @@ def _drop_obsolete(scheduler: SchedulerState, step: Step, name: str, now: TimeNs
         elif job.is_external:
             scheduler.queue.mark_without_node(job)  # The job waits for its host's reports, not for a node.
             return None
-        elif job.concurrency in NEWEST_ONLY_POLICIES and len(groups) > 1:
-            oldest, *_, newest = sorted(scheduler.runs.queued(name), key=lambda run: run.decided)
+        elif job.concurrency in NEWEST_ONLY_POLICIES and len(current := _current_runs(scheduler, name)) > 1:
+            oldest, *_, newest = sorted(current, key=lambda run: run.decided)
             skip_queued_run(scheduler, step, oldest, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest.group)), now)
         elif (result := _expire_surplus_fire(scheduler, job, groups, now)) is not None:
             _finish_queued_run(scheduler, step, result)
         else:
             return job
     return None
+
+
+def _current_runs(scheduler: SchedulerState, name: str) -> list[Execution]:
+    """Return the job's queued runs without those of backfills and reruns, which neither replace nor are replaced."""
+    return [run for run in scheduler.runs.queued(name) if not run.is_for_past]
 
 
 def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[int], now: TimeNs) -> Execution | None:
@@ -91,8 +112,10 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[i
 def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) -> bool:
     """Start the job's oldest queued run if possible. Return whether it has left the queue."""
     placeholder = scheduler.runs.placeholder(job.name, scheduler.queue.by_job[job.name][0])
+    if placeholder.key in scheduler.kills:  # This step had no room to cancel it.
+        return False
     if find_blocker(scheduler, job, new=False) is not None:
-        if job.concurrency in FORCE_KILL_BY_POLICY:
+        if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):
             _kill_in_flight(scheduler, job.name, force=FORCE_KILL_BY_POLICY[job.concurrency])
         return False
     nodes, missing = find_nodes(scheduler, job, placeholder)
@@ -117,7 +140,8 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
 
 def _kill_in_flight(scheduler: SchedulerState, job: str, *, force: bool) -> None:
     for execution in scheduler.runs.executions_in_flight(job):
-        if not execution.state.is_final:
+        # Another backfill can make up for a backfill's own run, but not for a later step or a rerun.
+        if not execution.state.is_final and (execution.trigger is Trigger.BACKFILL or not execution.is_for_past):
             scheduler.request_kill(execution.key, "")
             if force:
                 scheduler.forced_kills.add(execution.key)
@@ -146,7 +170,7 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
     if run.reason == Reason.NO_REPORT:
         _finish_queued_run(scheduler, step, mark_unreported(run, now))
         return
-    _, missing = find_nodes(scheduler, job)
+    _, missing = find_nodes(scheduler, job, run)
     if missing is not None and missing.reason is Reason.NO_TARGET:
         _finish_queued_run(scheduler, step, give_up_waiting(run, job, missing, now))
     elif _expired_without_leader(scheduler, job, run.not_before, now):

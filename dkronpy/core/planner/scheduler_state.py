@@ -58,6 +58,8 @@ class SchedulerState(JobDefinitions):
         self.inbox = Inbox()
         self.observer = PlanObserver()
         self.hold = SchedulingHold()
+        self.suspended_jobs: set[str] = set()
+        """Enabled jobs that look disabled because another cluster schedules them. Their queued runs still start."""
         self.epoch = epoch
         self.rng = rng
         self.now = now

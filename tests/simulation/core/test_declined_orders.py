@@ -214,6 +214,7 @@ def test_orders_leave_a_node_without_a_runner_or_wait_for_it() -> None:
     assert {each for one in world.history.values() for each in one.declined} == {Declined("n1", NO_RUNNER)}
     assert {job for job, _ in world.store.runs} == {"only-there"}
     world.set_runner("n1", works=True)
+    world.settle()
     quiet(world)
     assert {execution.state for execution in world.history.values()} == {ExecutionState.SUCCESS}
     for name in world.store.jobs:

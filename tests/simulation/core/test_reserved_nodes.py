@@ -70,6 +70,9 @@ def test_each_team_gets_its_own_node_whichever_server_leads(seed: int) -> None:
         for team in "ab":
             world.job(f"{team}-{place}", team, schedule=EACH_SECOND, tags=tags)
     run(world, 20)
+    world.faults = False
+    world.take_lead()
+    world.settle()  # `quiet` disables the jobs, which skips the fires that a dying leader didn't send
     quiet(world)
     for name, edits in world.store.edits.items():
         check(world, name, edits)

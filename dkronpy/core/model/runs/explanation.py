@@ -32,7 +32,7 @@ _REASON_TEXTS: Final[dict[str, str]] = {
     Reason.CANCELLED: "it was cancelled while it waited",
     Reason.DELETED: "the job was deleted while it waited",
     Reason.NO_REPORT: "no host reported a run in time",
-    Reason.DISABLED: "its parents would have started it, but it was disabled, or outside starts_at and expires_at",
+    Reason.DISABLED: "the job was disabled, or outside starts_at and expires_at",
     Reason.SHADOW: "the job was a shadow",
 }
 _WAITING_TEXTS: Final[dict[str, str]] = {

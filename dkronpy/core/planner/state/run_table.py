@@ -29,7 +29,7 @@ class RunTable(dict[tuple[str, int], Run]):
         self[run.job, run.group] = run
         self._by_job.setdefault(run.job, set()).add(run.group)
         if (placeholder := run.placeholder) is not None:
-            self._queue.add(run.job, run.group, placeholder.not_before)
+            self._queue.add(run.job, run.group, placeholder.not_before, for_past=placeholder.is_for_past)
         elif not run.is_complete:
             self.in_flight.setdefault(run.job, set()).add(run.group)
             self._queue.acquire_slot(run.concurrency_group)
@@ -78,6 +78,23 @@ class RunTable(dict[tuple[str, int], Run]):
     def execution(self, key: ExecutionKey) -> Execution | None:
         run = self.of_execution(key)
         return None if run is None else run.executions.get(key)
+
+    def unfinished_successors(self, key: ExecutionKey) -> list[ExecutionKey]:
+        """Return the unfinished executions that have taken the place of this one: its retries, and its attempt on
+        another node after a decline. A trigger or a queued run (attempt 0) is succeeded by the whole run."""
+        run = self.of_execution(key)
+        if run is None or run.external:
+            return []
+        line = {key[2:]}
+        successors: list[ExecutionKey] = []
+        for each in sorted(run.executions.values(), key=lambda execution: execution.attempt):
+            before = {(each.attempt, declined.node) for declined in each.declined}
+            before.add((each.attempt - 1, each.retry_of or each.node))
+            if not key[2] or before & line:
+                line.add((each.attempt, each.node))
+                if not each.state.is_final:
+                    successors.append(each.key)
+        return successors
 
     def executions_in_flight(self, job: str) -> Iterator[Execution]:
         """Yield all executions of the job's runs in flight, including the executions that have ended."""

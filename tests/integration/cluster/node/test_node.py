@@ -27,6 +27,7 @@ from dkronpy.core.model.nodes.messages import (
     DispatchRejected,
     ExecutionEnded,
     Inventory,
+    KillExecution,
     LeaseGrant,
     LeaseRequest,
     OutputPart,
@@ -328,3 +329,20 @@ async def test_a_node_without_a_runner_says_so_in_a_new_session(node: Node, tmp_
     obstacle.rmdir()
     inventory, _ = await next_inventory(ended)
     assert (inventory.fault, node.fault) == ("", None)
+
+
+async def test_a_kill_ends_an_execution_in_the_queue_or_on_its_way_to_the_runner(node: Node, clock: Clock) -> None:
+    messages: list[ToLeader] = []
+    node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
+    node.receive(LeaseGrant(clock.now))
+    calls = node._client._own._calls
+    os.kill(node._client.pid, signal.SIGSTOP)
+    node.receive(DispatchBatch(node.spool, (order(1),)))
+    await eventually(lambda: calls)
+    node.receive(DispatchBatch(node.spool, (order(2),)))
+    node.receive(KillExecution(order(1).key))
+    node.receive(KillExecution(order(2).key))
+    await eventually(lambda: len(calls) == 2)
+    os.kill(node._client.pid, signal.SIGCONT)
+    results = cast("list[ExecutionEnded]", await received(messages, ExecutionEnded, 2))
+    assert [(result.state, result.started) for result in results] == [(ExecutionState.KILLED, None)] * 2

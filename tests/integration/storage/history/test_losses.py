@@ -31,7 +31,7 @@ async def test_only_what_certainly_never_started_becomes_missed(history: History
         given_up("lost-by-the-runner", error="the runner died, so it is unknown how the process ended"),
         given_up("lost-after-the-inventory", at=101),
     ]
-    writer = HistoryWriter(history, OutputFeed(), lambda _: None, AsyncMock())
+    writer = HistoryWriter(history, OutputFeed(), lambda _: None, AsyncMock(), lambda _: None)
     for execution in (*unstarted, *uncertain):
         writer.add_result(execution, None)
     writer.add_inventory("n1", Inventory("spool", (ExecutionStatus(uncertain[0].key, None, 0),)), 100)

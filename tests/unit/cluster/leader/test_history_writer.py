@@ -29,7 +29,7 @@ async def test_a_late_result_replaces_a_loss_that_is_already_in_the_history() ->
     gone = Execution("job", 5, 1, "n1", ExecutionState.LOST, fire=5, finished=90, error="its node was gone")
     await history.write([gone], [])
     stored = asyncio.Queue[StoredBatch]()
-    writer = HistoryWriter(history, OutputFeed(), stored.put_nowait, AsyncMock())
+    writer = HistoryWriter(history, OutputFeed(), stored.put_nowait, AsyncMock(), lambda _: None)
     writer.add_late_report(ExecutionEnded(gone.key, ExecutionState.SUCCESS, 6, 50, 0, data='{"a":1}'))
     running = asyncio.create_task(writer.run())
     assert (await asyncio.wait_for(stored.get(), 10)).reported == [gone.key]
@@ -54,7 +54,7 @@ async def test_a_late_result_of_a_check_sets_its_status(check: bool) -> None:
     assert given_up.check is (CheckStatus.UNKNOWN if check else CheckStatus.NONE)
     await history.write([given_up], [])
     stored = asyncio.Queue[StoredBatch]()
-    writer = HistoryWriter(history, OutputFeed(), stored.put_nowait, AsyncMock())
+    writer = HistoryWriter(history, OutputFeed(), stored.put_nowait, AsyncMock(), lambda _: None)
     writer.add_late_report(ExecutionEnded(given_up.key, ExecutionState.FAILED, 6, 50, 1))
     running = asyncio.create_task(writer.run())
     assert (await asyncio.wait_for(stored.get(), 10)).reported == [given_up.key]
@@ -71,7 +71,7 @@ async def test_a_full_history_is_reported_sooner_than_an_unavailable_one(
     history = MemoryHistory()
     await history.open()
     written = asyncio.Event()
-    writer = HistoryWriter(history, OutputFeed(), lambda _: written.set(), AsyncMock())
+    writer = HistoryWriter(history, OutputFeed(), lambda _: written.set(), AsyncMock(), lambda _: None)
     running = asyncio.create_task(writer.run())
 
     async def failing_for(error: HistoryError) -> str | None:
@@ -103,7 +103,7 @@ async def written(history: History, results: Sequence[Execution]) -> None:
         if not missing:
             done.set()
 
-    writer = HistoryWriter(history, OutputFeed(), stored, AsyncMock())
+    writer = HistoryWriter(history, OutputFeed(), stored, AsyncMock(), lambda _: None)
     for result in results:
         writer.add_result(result, ExecutionEnded(result.key, result.state, 6, 50, 0, size=4, tail=b"text"))
     running = asyncio.create_task(writer.run())

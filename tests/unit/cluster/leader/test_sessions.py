@@ -348,7 +348,10 @@ async def test_an_order_has_the_secrets_that_its_job_names(caplog: pytest.LogCap
     assert "hunter" not in caplog.text
 
 
-@pytest.mark.parametrize(("executor", "option"), [("docker", "shell"), ("kubernetes", "shell"), ("ssh", "passphrase")])
+@pytest.mark.parametrize(
+    ("executor", "option"),
+    [("docker", "shell"), ("kubernetes", "shell"), ("ssh", "passphrase"), ("shell", "script"), ("shell", "env_file")],
+)
 @on_virtual_clocks
 async def test_a_node_gets_no_option_that_it_would_ignore(executor: str, option: str) -> None:
     async with leading() as bench:
@@ -362,7 +365,7 @@ async def test_a_node_gets_no_option_that_it_would_ignore(executor: str, option:
             order.key, f"node n1 doesn't know the option {option}: upgrade it"
         )
         assert session.orders() == []
-        sessions.receive(session, Inventory("spool", (), knows_later_options=True))
+        sessions.receive(session, Inventory("spool", (), knows_later_options=True, knows_scripts=True))
         sessions.send_dispatches([PendingDispatch(order, "spool")], sessions.current())
         assert [sent.config for sent in session.orders()] == [order.config]
 

@@ -1,0 +1,82 @@
+"""How the leader ends executions: after their output, and on nodes that were away during a kill."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from dkronpy.cluster.leader.held_results import MAX_OUTPUT_STALL_SECONDS
+from dkronpy.core.model.nodes import messages
+from dkronpy.core.model.runs.execution import ExecutionState
+from tests.support.virtual_time import on_virtual_clocks
+from tests.support.waiting import eventually
+from tests.unit.cluster.leader.test_sessions import Bench, RecordingSession, leading
+
+
+async def dispatch(bench: Bench) -> tuple[RecordingSession, messages.ExecutionKey]:
+    session = bench.attach()
+    await bench.ask_for_a_run()
+    await eventually(session.orders)
+    return session, session.orders()[0].key
+
+
+async def stored_state(bench: Bench, key: messages.ExecutionKey, after: float = 1) -> ExecutionState | None:
+    await asyncio.sleep(after)
+    execution = await bench.history.get(*key)
+    return None if execution is None else execution.state
+
+
+@pytest.mark.parametrize("rest", ["arrives", "stalls", "dies with the node"])
+@on_virtual_clocks
+async def test_a_result_waits_for_its_output(rest: str) -> None:
+    async with leading() as bench:
+        sessions = bench.leader.sessions
+        session, key = await dispatch(bench)
+        sessions.receive(session, messages.ExecutionEnded(key, ExecutionState.SUCCESS, 1, 2, 0, size=10, tail_start=10))
+        for offset in range(9):
+            sessions.receive(session, messages.OutputPart(key, offset, b"x"))
+            assert await stored_state(bench, key) is None
+        if rest == "arrives":
+            sessions.receive(session, messages.OutputPart(key, 9, b"x"))
+        elif rest == "stalls":
+            await asyncio.sleep(MAX_OUTPUT_STALL_SECONDS)
+        else:
+            sessions.detach(session)
+        assert await stored_state(bench, key, 0.1) is ExecutionState.SUCCESS
+
+
+@on_virtual_clocks
+async def test_a_killed_dispatch_that_the_node_never_got_is_not_sent_again() -> None:
+    async with leading() as bench:
+        session, key = await dispatch(bench)
+        bench.leader.sessions.detach(session)
+        await bench.leader._resources.catalog.requests.kill(key, by="anna")
+        session = bench.attach()
+        assert await stored_state(bench, key) is ExecutionState.KILLED
+        assert not session.orders()
+
+
+@on_virtual_clocks
+async def test_a_second_kill_is_sent_again() -> None:
+    async with leading() as bench:
+        session, key = await dispatch(bench)
+        for count in (1, 2):
+            await bench.leader._resources.catalog.requests.kill(key, by="anna")
+            await asyncio.sleep(1)
+            assert session.sent.count(messages.KillExecution(key)) == count
+
+
+@pytest.mark.parametrize("killed", [False, True])
+@on_virtual_clocks
+async def test_a_kill_reaches_a_node_that_returns_after_it_was_given_up(killed: bool) -> None:
+    async with leading(lost_after=5) as bench:
+        session, key = await dispatch(bench)
+        bench.leader.sessions.detach(session)
+        if killed:
+            await bench.leader._resources.catalog.requests.kill(key, by="anna")
+        assert await stored_state(bench, key, 10) is ExecutionState.LOST
+        session = bench.attach(spool=None)
+        bench.leader.sessions.receive(session, messages.Inventory("spool", (messages.ExecutionStatus(key, 1, 0),)))
+        await asyncio.sleep(1)
+        assert (messages.KillExecution(key) in session.sent) is killed
