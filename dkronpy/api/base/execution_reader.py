@@ -17,6 +17,7 @@ from dkronpy.api.base.read_barrier import ReadBarrier
 from dkronpy.api.base.responses import invalid
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_execution_id
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import DeletedJobs
 from dkronpy.storage.catalog.mirror import Mirror
@@ -99,7 +100,15 @@ class ExecutionReader:
             in_flight = [execution for execution in in_flight if newest_first(execution) <= end]
         merged = _merge(in_flight, stored.executions)
         page = merged[:limit]
-        return page, encode_cursor(page[-1]) if len(merged) > limit else stored.cursor
+        cursor = encode_cursor(page[-1]) if len(merged) > limit else stored.cursor
+        if query.job is None and query.group is None:
+            # A running trial is listed, so that it can be killed. Its result is no job's result.
+            listed = [execution for execution in page if not (is_trial(execution.job) and execution.state.is_final)]
+            if len(listed) < len(page) and cursor is not None:
+                more, cursor = await self.page(query, limit=len(page) - len(listed), cursor=cursor, criteria=criteria)
+                listed += more
+            return listed, cursor
+        return page, cursor
 
     async def newest(self, query: ExecutionQuery, most: int = sys.maxsize) -> tuple[list[Execution], bool]:
         """Return the newest matching executions, at most `most`, and whether these are all."""

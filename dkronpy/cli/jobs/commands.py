@@ -13,7 +13,7 @@ from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs, state_style
 from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_pairs, add_time
 from dkronpy.cli.base.terminal import format_relative, format_time
-from dkronpy.cli.jobs.details import describe_job, describe_job_state, describe_parents
+from dkronpy.cli.jobs.details import describe_job, describe_job_state, describe_parents, describe_script
 from dkronpy.cli.jobs.schedules import build_fire_listing
 
 if TYPE_CHECKING:
@@ -133,9 +133,9 @@ def _format_schedules(job: Job) -> str:
 
 
 def _get_command(job: Job) -> str:
-    """Return what the job runs: a command, or a request's URL."""
+    """Return what the job runs: a command, a script, or a request's URL."""
     config = job["executor_config"] or {}
-    return config.get("command") or config.get("url", "")
+    return config.get("command") or describe_script(job) or config.get("url", "")
 
 
 def list_jobs(context: CommandContext, arguments: Namespace) -> None:

@@ -10,7 +10,7 @@ import heapq
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted, Inventory, KillExecution
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner import results
@@ -26,6 +26,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision, dispatch_execution
 from dkronpy.core.planner.step import MAX_STEP_BYTES, Step
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
+from dkronpy.core.planner.trials import plan_trials
 from dkronpy.core.planner.triggers import cancel_trigger, count_imported, start_triggers
 from dkronpy.core.values.units import TimeNs
 
@@ -58,6 +59,7 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     start_dependents(scheduler, step, now)
     results.remove_archived_runs(scheduler, step)
     check_external_runs(scheduler, step, now)
+    plan_trials(scheduler, step, now)
     purge_deleted_jobs(scheduler, step, now)
     # Imported runs, backfills and due fires wait for edits to be adopted, so this order saves them a step.
     adopt_edits(scheduler, step, now)
@@ -98,6 +100,8 @@ def _take_inputs(scheduler: SchedulerState) -> None:
         name, state = inbox.states.popleft()
         if not state.adopted:  # Otherwise this is the store's echo of the leader's own write.
             scheduler.states.setdefault(name, state)
+        if state.trial:
+            scheduler.purging[name] = state.purge
     while inbox.edits:
         scheduler.add_edit(*inbox.edits.popleft())
     while inbox.triggers:
@@ -259,7 +263,7 @@ def _resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
         spool = scheduler.spools.get(execution.node)
         if spool is None or execution.spool not in ("", spool):
             continue  # The node has disconnected. It will list its executions when it reconnects.
-        job = scheduler.job_of(execution)
+        job = scheduler.job_of(execution) or tried_definition(scheduler.state(execution.job))
         if job is None:
             _withdraw_for_deleted_job(scheduler, step, execution, now)
             continue
