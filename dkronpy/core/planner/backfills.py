@@ -104,8 +104,8 @@ class _FireIndex:
         """Ranges (first, last) of fires that did not run and share a record."""
         by_run: dict[tuple[int, int], list[Execution]] = defaultdict(list)
         for execution in past.executions:
-            if execution.trigger in FIRE_TRIGGERS:
-                by_run[execution.fire, execution.group].append(execution)
+            if execution.trigger in FIRE_TRIGGERS or execution.rerun_of:
+                by_run[execution.scheduled_time, execution.group].append(execution)
         for (fire, _), executions in by_run.items():
             run = Run(executions)
             if run.is_complete and not run.may_have_run:

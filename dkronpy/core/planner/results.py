@@ -123,9 +123,9 @@ def end_execution(
     run = scheduler.runs[result.job, result.group]
     job = scheduler.job_of(result)
     refused = report is not None and report.refused
-    next_attempt, no_retry_reason = None, ""
-    if killed_by is None:  # An execution that fails just before its kill arrives is not retried either.
-        next_attempt, no_retry_reason = _next_attempt(scheduler, run, job, result, now, refused=refused)
+    next_attempt, no_retry_reason = _next_attempt(scheduler, run, job, result, now, refused=refused)
+    if next_attempt is not None and killed_by is not None:  # It has failed just before its kill arrived.
+        next_attempt, no_retry_reason = None, "no attempt follows, because it was being killed"
     if no_retry_reason:
         result = replace(result, error="; ".join(filter(None, (result.error, no_retry_reason))))
     step.results.append((result, report))

@@ -54,6 +54,7 @@ def build_rerun(
         now,
         by=by,
         env=env,
+        asked=now,
         type=origin.type,
         description=origin.description,
         data=origin.data,

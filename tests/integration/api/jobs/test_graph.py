@@ -9,7 +9,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import ParentRun
+from dkronpy.core.model.runs.execution import ChainContext, ParentRun
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.store.contract import Delete, Guard, Operation
 from tests.integration.api.conftest import NOW, create, job, problem
@@ -40,6 +40,7 @@ async def test_a_job_with_several_parents(api: TestClient) -> None:
         "parents": [{"job": "load", "on": "success"}, {"job": "check", "on": "completion"}],
         "require": "all",
         "window": "2h",
+        "match": "oldest",
     }
     for name in ("load", "check"):
         assert (await get(api, f"/v1/jobs/{name}"))["dependent_jobs"] == ["report"]
@@ -103,6 +104,19 @@ async def test_rejects_deleting_a_parent_with_dependents(api: TestClient) -> Non
     async with api.patch("/v1/jobs/report", json={"depends_on": {"parents": ["load"]}}) as response:
         assert response.status == 200
     assert (await api.delete("/v1/jobs/check")).status == 200
+
+
+async def test_the_graph_shows_the_newest_cycle_of_related_parents(node: ApiNode, api: TestClient) -> None:
+    await create(api, "root")
+    for name in "ab":
+        await create(api, name, schedule="", parent_job="root")
+    await create(api, "last", schedule="", depends_on=["a", "b"])
+    await node.state("root", status_group=2)
+    leftover = ParentRun("a", 3, NOW, chain=ChainContext(1, {"root": 1}))
+    beyond_the_window = ParentRun("b", 4, 5, chain=ChainContext(2, {"root": 2}))
+    await node.state("last", met=(beyond_the_window, leftover))
+    jobs = {found["name"]: found for found in (await get(api, "/v1/graph"))["jobs"]}
+    assert [len(parent["met"]) for parent in jobs["last"]["parents"]] == [0, 1]
 
 
 async def test_the_graph(node: ApiNode, api: TestClient) -> None:
