@@ -75,11 +75,11 @@ def print_run(context: CommandContext, job: str, group: int) -> None:
     """Print what a run has written so far, on all its nodes and in all its attempts."""
     executions = _fetch_sorted_run(context.client, job, group)["executions"]
     if _has_several_nodes(executions):
-        printer = _InterleavedPrinter(context)
-        printer.show(_filter_started(executions))
+        printer = InterleavedPrinter(context)
+        printer.show(filter_started(executions))
         printer.show([])  # prints last lines that lack a line break
         return
-    for execution in _filter_started(executions):
+    for execution in filter_started(executions):
         announce_execution(context, execution)
         print_output(context, job, execution["id"])
 
@@ -96,7 +96,7 @@ def follow_run(context: CommandContext, job: str, group: int) -> Iterator[RunRes
             if _has_several_nodes(run["executions"]):
                 yield from _follow_lines(context, job, group)
                 return
-            new = [execution for execution in _filter_started(run["executions"]) if execution["id"] not in shown]
+            new = [execution for execution in filter_started(run["executions"]) if execution["id"] not in shown]
             if new or run["state"] == "ended":
                 break
         if not new:
@@ -111,11 +111,11 @@ def follow_run(context: CommandContext, job: str, group: int) -> Iterator[RunRes
 
 
 def _follow_lines(context: CommandContext, job: str, group: int) -> Iterator[RunResult]:
-    printer = _InterleavedPrinter(context)
+    printer = InterleavedPrinter(context)
 
     def fetch() -> RunResult:
         run = _fetch_sorted_run(context.client, job, group)
-        printer.show(_filter_started(run["executions"]))
+        printer.show(filter_started(run["executions"]))
         return run
 
     for run in poll(fetch, _OUTPUT_POLL_SECONDS):
@@ -126,7 +126,7 @@ def _follow_lines(context: CommandContext, job: str, group: int) -> Iterator[Run
 
 def follow_all(context: CommandContext) -> None:
     """Print the output of all running executions, with job and node before each line, until interrupted."""
-    printer = _InterleavedPrinter(context)
+    printer = InterleavedPrinter(context)
     for _ in poll(lambda: printer.show(context.client.busy()), _OUTPUT_POLL_SECONDS):
         pass
 
@@ -152,7 +152,7 @@ def _fetch_sorted_run(client: Client, job: str, group: int) -> RunResult:
     return run
 
 
-def _filter_started(run: Iterable[Execution]) -> list[Execution]:
+def filter_started(run: Iterable[Execution]) -> list[Execution]:
     return [execution for execution in run if execution["attempt"] and execution["state"] != "queued"]
 
 
@@ -174,7 +174,7 @@ class _OutputCursor:
         self.rest = b""
 
 
-class _InterleavedPrinter:
+class InterleavedPrinter:
     """Prints the lines of several executions as they are written, with job and node before each."""
 
     def __init__(self, context: CommandContext) -> None:

@@ -9,13 +9,14 @@ from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, TypeVar
 
-from dkronpy.cli.base.context import CommandContext, ExitCode
+from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Listing, format_pairs
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, parse_count, parse_time
 from dkronpy.cli.base.terminal import format_relative, format_time
+from dkronpy.cli.runs.chains import await_chain
 from dkronpy.cli.runs.executions import build_execution_listing, describe_cause
 from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_run
-from dkronpy.client import Unavailable, Unreachable
+from dkronpy.client import NotFound, Unavailable, Unreachable
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
@@ -83,7 +84,7 @@ def add_commands_to(group: CommandParser) -> None:
     _add_run_arguments(run)
     trigger = group.add_command("trigger", run_job, "run a job now or at a later time, with a description")
     trigger.details = (
-        "A run at a later time is treated like a scheduled fire: a pause, a calendar or a disabled job prevents it, "
+        "A run at a later time is treated like a scheduled run: a pause, a calendar or a disabled job prevents it, "
         "and catch-up decides how late it can start. A run without --at starts regardless."
     )
     trigger.examples = [
@@ -138,6 +139,12 @@ def add_start_options(command: ArgumentParser) -> None:
         "it has none",
     )
     add_flag(wait_mode, "--wait", "wait for the run and its retries to end; exit with 5 if it did not succeed")
+    add_flag(
+        command,
+        "--chain",
+        "with --follow or --wait: include the jobs that run after this one, and print a summary; exit with 5 if a step "
+        "failed or was skipped",
+    )
 
 
 def add_commands(commands: CommandParser) -> None:
@@ -170,6 +177,8 @@ def run_job(context: CommandContext, arguments: Namespace) -> int:
 
 def request_once(arguments: Namespace, send: Callable[[str], _T]) -> _T:
     """Request a run by calling `send` with an idempotency key."""
+    if arguments.chain and not (arguments.follow or arguments.wait):
+        raise UsageError("--chain needs --follow, which prints the steps' output, or --wait")
     # The key is chosen here, not by the client, so that an error can tell the user how to retry safely.
     key = arguments.idempotency_key or os.urandom(16).hex()
     try:
@@ -181,11 +190,26 @@ def request_once(arguments: Namespace, send: Callable[[str], _T]) -> _T:
 
 def await_run(context: CommandContext, arguments: Namespace, group: int) -> int:
     """Carry out `--follow` or `--wait`, and return the exit code."""
+    if arguments.chain:
+        return await_chain(context, arguments.name, group, follow=arguments.follow)
     if arguments.follow:
-        return follow_to_end(context, arguments.name, group)
+        code = follow_to_end(context, arguments.name, group)
+        _print_next_steps(context, arguments.name, group, failed=code != ExitCode.OK)
+        return code
     run = context.client.wait(arguments.name, group)
     context.output.print_rows(run["executions"], build_execution_listing(datetime.now(UTC)), "")
     return ExitCode.OK if run["success"] else ExitCode.RUN_FAILED
+
+
+def _print_next_steps(context: CommandContext, job: str, group: int, *, failed: bool) -> None:
+    try:
+        dependents = context.client.job(job)["dependent_jobs"]
+    except (NotFound, Unreachable, Unavailable):
+        return  # An ephemeral job is gone by now, and mere advice must not change the exit code.
+    if failed:
+        context.note(f"  Run it again: dkron job rerun {job} {group}")
+    if dependents:
+        context.warn(f"other jobs run after {job}; add --chain to follow them too")
 
 
 def list_triggers(context: CommandContext, arguments: Namespace) -> None:

@@ -17,6 +17,7 @@ from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.agents.api_node import ApiNode
+from tests.support.agents.signed_in import SignedIn
 
 
 def refer(*runs: Execution) -> tuple[ParentRun, ...]:
@@ -173,3 +174,17 @@ async def test_an_old_chain_is_found_with_a_bounded_search(chains: Chains, monke
         await chains.ran("b", await chains.ran("a"))
     assert await chains.states(first) == "failed: a=success b=failed"
     assert (await chains.get(first))["truncated"]
+
+
+async def test_hidden_steps_stay_hidden(chains: Chains, signed_in: SignedIn) -> None:
+    await signed_in.job("my-a")
+    for name, parent in (("secret", "my-a"), ("between", "secret"), ("my-b", "between")):
+        await signed_in.job(name, schedule="", parent_job=parent)
+    await signed_in.role("mine", level="viewer", jobs=["my-*"])
+    ann = await signed_in.token("ann", "mine")
+    first = await chains.ran("my-a")
+    hidden = await chains.ran("secret", first, state="failed")
+    chain = await (await ann.get(f"/v1/jobs/my-a/runs/{first.group}/chain")).json()
+    assert {step["job_name"]: step["state"] for step in chain["steps"]} == {"my-a": "success", "my-b": "blocked"}
+    assert "secret" not in str(chain)
+    await problem(await ann.get(f"/v1/jobs/secret/runs/{hidden.group}/chain"), 404)

@@ -1,0 +1,38 @@
+"""`--chain`, and how `--follow` points to it. tests/cluster/jobs/test_chain_following.py follows real chains."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.outside.fake_api import FakeServer, make_execution, make_job
+from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.test_following import run_server, writes
+
+
+def test_chain_alone_starts_nothing(dkron: Dkron, server: FakeServer) -> None:
+    result = dkron("job", "run", "a", "--chain")
+    assert (result.code, server.requests) == (2, [])
+    assert "--follow" in result.err
+
+
+@pytest.mark.parametrize("dependents", [["b"], None])
+def test_follow_mentions_it_for_a_parent(dkron: Dkron, server: FakeServer, dependents: list[str] | None) -> None:
+    run_server(server, [make_execution("a", 5)])
+    writes(server, "5-1-n1", "one\n")
+    server.on("GET", "/v1/jobs/a", make_job("a", dependent_jobs=dependents))
+    result = dkron("job", "run", "a", "--follow")
+    assert (result.code, "--chain" in result.err) == (0, bool(dependents))
+
+
+def test_a_wait_for_another_job_is_explained_once(dkron: Dkron, server: FakeServer) -> None:
+    def answer(state: str, step_state: str, detail: str) -> object:
+        step = {"job_name": "b", "parents": {"a": "success"}, "state": step_state, "detail": detail, "runs": ()}
+        return {"state": state, "ended": state != "waiting", "steps": [step], "truncated": False}
+
+    waiting = answer("waiting", "waiting_for_parent", "needs c")
+    answers = iter([waiting, waiting, answer("incomplete", "skipped", "none came")])
+    run_server(server, [])
+    server.on("GET", "/v1/jobs/a/runs/5/chain", lambda _: next(answers))
+    result = dkron("job", "run", "a", "--follow", "--chain")
+    assert (result.code, result.out, result.err.count("needs c")) == (5, "", 1)
+    assert "none came" in result.err
