@@ -2664,6 +2664,53 @@ paths:
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
         '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/rerun:
+    post:
+      operationId: rerunFailure
+      x-needs: run
+      tags: [jobs]
+      summary: Repeat the job's newest run that failed or was missed, and that no rerun or backfill has made up for.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                nodes:
+                  oneOf:
+                  - type: string
+                    enum: [failed, all]
+                  - type: array
+                    items: {type: string, maxLength: 255, minLength: 1}
+                    minItems: 1
+                parameters:
+                  type: object
+                  additionalProperties: {}
+                  maxProperties: 100
+                  nullable: true
+                dry_run: {type: boolean, nullable: true, default: false}
+              additionalProperties: false
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Rerun'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/jobs/{job}/run:
     post:
       operationId: runJob
@@ -2769,6 +2816,55 @@ paths:
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/runs/{run}/rerun:
+    post:
+      operationId: rerun
+      x-needs: run
+      tags: [jobs]
+      summary: Run the job again, with the scheduled time, parameters and environment of a run that has ended.
+      description: The job runs as it is defined now, even if it is disabled. Its dependents follow for the same time.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Run'}
+      - {$ref: '#/components/parameters/IdempotencyKey'}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                nodes:
+                  oneOf:
+                  - type: string
+                    enum: [failed, all]
+                  - type: array
+                    items: {type: string, maxLength: 255, minLength: 1}
+                    minItems: 1
+                parameters:
+                  type: object
+                  additionalProperties: {}
+                  maxProperties: 100
+                  nullable: true
+                dry_run: {type: boolean, nullable: true, default: false}
+              additionalProperties: false
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Rerun'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/jobs/{job}/switch:
     delete:
       operationId: cancelSwitch
@@ -8988,6 +9084,37 @@ components:
       required: [lacking]
       properties:
         lacking: {type: string, description: Why the comparisons may not be current; empty if they are.}
+    Rerun:
+      type: object
+      description: A run that repeats an earlier one.
+      required: [job_name, run, rerun_of, scheduled_time, nodes, other_nodes, dependent_jobs, warnings]
+      properties:
+        job_name: {type: string}
+        run:
+          type: object
+          description: The new run; null after a dry run.
+          required: [group, run_id]
+          properties:
+            group: {type: integer, format: int64}
+            run_id: {$ref: '#/components/schemas/RunId'}
+          nullable: true
+        rerun_of: {$ref: '#/components/schemas/RunId'}
+        scheduled_time: {type: string, format: date-time, description: The time that it works for.}
+        nodes:
+          type: array
+          items: {type: string}
+          description: 'Where it runs. Empty: the job''s tags pick the nodes.'
+        other_nodes:
+          type: array
+          items: {type: string}
+          description: The nodes whose earlier results still count.
+        dependent_jobs:
+          type: array
+          items: {type: string}
+          description: The jobs that run after this one.
+        warnings:
+          type: array
+          items: {type: string}
     Retention:
       type: object
       description: How much the history keeps of each job. `null` means no limit.

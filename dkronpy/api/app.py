@@ -47,6 +47,7 @@ from dkronpy.api.runs.external_runs import ExternalRunRoutes, PingRoutes
 from dkronpy.api.runs.history import HistoryRoutes
 from dkronpy.api.runs.imports import ImportRoutes
 from dkronpy.api.runs.output import OutputRoutes
+from dkronpy.api.runs.reruns import RerunRoutes
 from dkronpy.api.runs.routes import RunRoutes, TriggerRoutes
 
 MAINTENANCE_KEY: Final = web.AppKey("maintenance", OwnerMaintenance)
@@ -74,6 +75,7 @@ def create_application(
         ExecutionRoutes(context),
         RunRoutes(context),
         ChainRoutes(context),
+        RerunRoutes(context),
         TriggerRoutes(context),
         LinkRoutes(context, owners),
         ImportRoutes(context),

@@ -95,6 +95,7 @@ __all__ = [
     "Recipient",
     "Recipients",
     "Refused",
+    "Rerun",
     "Retention",
     "Role",
     "RunResult",

@@ -1066,6 +1066,24 @@ class Recipients(TypedDict):
     """What the servers' settings send after every run."""
 
 
+class Rerun(TypedDict):
+    """A run that repeats an earlier one."""
+
+    job_name: str
+    run: dict[str, Any] | None
+    """The new run; null after a dry run."""
+    rerun_of: str
+    scheduled_time: str
+    """The time that it works for."""
+    nodes: list[str]
+    """Where it runs. Empty: the job's tags pick the nodes."""
+    other_nodes: list[str]
+    """The nodes whose earlier results still count."""
+    dependent_jobs: list[str]
+    """The jobs that run after this one."""
+    warnings: list[str]
+
+
 class Retention(TypedDict):
     """How much the history keeps of each job. `null` means no limit."""
 

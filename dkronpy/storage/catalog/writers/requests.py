@@ -28,6 +28,7 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writing import JobError, Now, Writer, check_startable, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
+from dkronpy.util.plain_text import join_names
 
 # ---- Running a job, ending an execution, deleting a job's history.
 
@@ -64,6 +65,17 @@ class LeaderRequestWriter(Writer):
                 return group
             if guards:
                 return None
+
+    async def guard_reruns(self) -> Guard:
+        """Wait until the mirror shows all reruns that were requested. Return a guard that fails after another one."""
+        return await self._guard_dependencies()
+
+    async def rerun(self, name: str, record: TriggerRecord, guard: Guard) -> int | None:
+        """Request a rerun, and return its group. Return None if another rerun may have come first since
+        `guard_reruns`, so that two people or two clicks can't start the same work twice."""
+        marker = Put(self._keys.dependency_marker, f"{record.at} {name}".encode())
+        source = f"rerun of {record.rerun_of}" + (f" on {join_names(record.nodes)}" if record.nodes else "")
+        return await self.trigger(name, lambda *_: record, guards=[guard], extra_operations=[marker], source=source)
 
     def _audit_trigger(self, name: str, group: int, record: TriggerRecord, source: str) -> Put:
         planned = f"for {format_rfc3339(record.at)}" if record.is_planned else ""

@@ -14,7 +14,7 @@ import { lazy } from '../../parts/lazy.js';
 import { Menu } from '../../parts/menu.js';
 import { Bell } from '../../parts/notifications.js';
 import { Failure, Heading } from '../../parts/page.js';
-import { runJob, startsHere } from '../../parts/run-job.js';
+import { RerunDialog, runJob, startsHere } from '../../parts/run-job.js';
 import { SilenceDialog } from '../../parts/silence-dialog.js';
 import { JobStatus } from '../../parts/state.js';
 import { isTroubled, TroubleCard } from '../../parts/trouble.js';
@@ -72,6 +72,7 @@ export function Job({ name }) {
     ${job.shadow ? html`<div class="notice" role="note">This job is a shadow: its scheduled runs are only recorded, with the nodes that they would have used. Nothing starts, and nobody is told.</div>`
       : html`<${Bell} job=${job} beat=${beat} mayEdit=${allows('edit')} maySilence=${allows('run')} />`}
     <${TroubleCard} job=${job} />
+    ${route.value.query.dialog === 'rerun' && allows('run') && html`<${RerunDialog} job=${name} run=${route.value.query.run} onClose=${() => setQuery({ dialog: '', run: '' })} />`}
     ${route.value.query.dialog === 'silence' && allows('run') && html`<${SilenceDialog} kind="jobs" names=${[name]} troubled=${isTroubled(job)} onClose=${() => setQuery({ dialog: '' })} />`}
     <nav class="tabs" aria-label="Job">
       ${TABS.map((one) => html`<a key=${one.name} href=${href(['jobs', name], { tab: one.name })} aria-current=${one === tab ? 'page' : undefined}>${one.title}</a>`)}

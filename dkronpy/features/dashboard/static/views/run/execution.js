@@ -12,7 +12,7 @@ import { Icon } from '../../parts/icons.js';
 import { lazy } from '../../parts/lazy.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { runAgain } from '../../parts/run-job.js';
-import { dueOf, RunList, timeLeft } from '../../parts/runs.js';
+import { dueOf, pastTimeOf, RunList, timeLeft } from '../../parts/runs.js';
 import { exitOf, isOpen, reasonOf, State } from '../../parts/state.js';
 import { isTroubled, TroubleCard } from '../../parts/trouble.js';
 import { Beside, useEarlier } from './beside.js';
@@ -57,7 +57,7 @@ export function Execution({ job: name, run: runId, id }) {
     ? 'Waiting: no server leads the cluster, so no run starts.' : 'Starting…'}</p><//>`;
   if (run.id !== id || !allows) return null; // until the address has changed
   const zone = job?.timezone ?? '';
-  const told = [(run.state !== 'killed' || !run.ended_by) && reasonOf(run), run.ended_by && `ended by ${personOf(run.ended_by)}`, exitOf(run), timeLeft(run, job?.usual_seconds), run.recovered && 'the job works again'];
+  const told = [pastTimeOf(run, zone), (run.state !== 'killed' || !run.ended_by) && reasonOf(run), run.ended_by && `ended by ${personOf(run.ended_by)}`, exitOf(run), timeLeft(run, job?.usual_seconds), run.recovered && 'the job works again'];
   const parts = data.executions.slice(0, SHOWN);
   return html`
     <${Heading} title="${title}, ${dueOf(run, zone)}" crumbs=${crumbs}
