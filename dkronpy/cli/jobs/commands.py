@@ -29,7 +29,7 @@ _NEARBY_FIRE_COUNT: Final = 2
 """How many fires `explain` describes before and after the time."""
 _HELP_SECTIONS: Final = {
     "to define jobs": ("create", "edit", "apply", "delete", "toggle", "shadow", "take"),
-    "to run them": ("run", "trigger", "backfill", "ping"),
+    "to run them": ("run", "rerun", "trigger", "backfill", "ping"),
     "to watch them": ("list", "show", "logs", "next", "explain", "graph"),
     "to hear less of them": ("silence", "unsilence", "ack", "unack"),
 }

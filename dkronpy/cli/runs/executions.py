@@ -114,6 +114,16 @@ def _describe_trigger(execution: Execution) -> str:
     return f"{execution['trigger']}{by}{requested_at}"
 
 
+def format_past_time(execution: Execution) -> str:
+    """Return the earlier time that a rerun, or a step after a rerun or a backfill, works for. Else return ""."""
+    time = execution.get("scheduled_time")  # Servers up to 0.3.0 don't send it.
+    return "" if time in (None, execution["fire_time"]) else format_time(time)
+
+
+def name_trigger(execution: Execution) -> str:
+    return "rerun" if execution.get("rerun_of") else execution["trigger"]
+
+
 def _format_exit_code(execution: Execution) -> str:
     return "" if execution["exit_code"] is None else str(execution["exit_code"])
 
@@ -124,6 +134,7 @@ def build_execution_listing(now: datetime) -> Listing:
         Column("ID", "id", keep_whole=True),
         Column("STATE", "state", style=state_style),
         Column("DUE", lambda execution: format_time(execution["fire_time"]), drop_rank=2),
+        Column("FOR", format_past_time, drop_rank=2),
         # Servers of 0.1.0 don't send `delay_seconds`.
         Column(
             "DELAY", lambda execution: format_seconds(execution.get("delay_seconds")), drop_rank=6, align_right=True
@@ -133,7 +144,7 @@ def build_execution_listing(now: datetime) -> Listing:
         Column("CHECK", lambda execution: execution.get("check", ""), drop_rank=4, style=state_style),
         Column("CAUSE", describe_cause, drop_rank=5, min_width=12),
         Column("NODE", "node_name", drop_rank=7),
-        Column("TRIGGER", "trigger", drop_rank=8),
+        Column("TRIGGER", name_trigger, drop_rank=8),
         keys="job_name id state fire_time started_at finished_at exit_code node_name attempt group trigger reason "
         "error count output_size check delay_seconds",
     )
@@ -191,6 +202,8 @@ def show_execution(context: CommandContext, arguments: Namespace) -> None:
         Detail("Type", execution["trigger_type"] if execution["trigger_type"] != execution["trigger"] else ""),
         Detail("Description", execution["trigger_description"]),
         Detail("Due", format_time(execution["fire_time"])),
+        Detail("For", format_past_time(execution)),
+        Detail("Rerun of", execution.get("rerun_of", "")),
         Detail("Last due", format_time(execution["last_fire_time"]) if execution["count"] > 1 else ""),
         Detail("Decided", format_time(execution["decided_at"])),
         Detail("Started", format_time(execution["started_at"])),

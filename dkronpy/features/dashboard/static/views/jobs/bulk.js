@@ -1,7 +1,7 @@
 // Actions on several jobs at once.
 import { html } from '../../lib.js';
 import { may } from '../../core/access.js';
-import { ask, jobPath, postOnce } from '../../core/api.js';
+import { ask, get, jobPath, postOnce } from '../../core/api.js';
 import { confirm, toast } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
 import { AFTER_DISABLING, endRuns, setDisabled } from '../../parts/job-actions.js';
@@ -12,6 +12,7 @@ const AFTER_DELETING = 'Runs in progress continue: to stop them, choose End firs
 /** `need`: what the user must be allowed to do. */
 const ACTIONS = [
   { word: 'Run', need: 'run', past: 'started', icon: 'play', act: (name) => postOnce(jobPath(name, 'run')) },
+  { word: 'Run again', need: 'run', past: 'started again', icon: 'play', act: repeatFailure },
   { word: 'Enable', need: 'edit', past: 'enabled', icon: 'check', act: (name) => setDisabled(name, false) },
   { word: 'Disable', need: 'edit', past: 'disabled', icon: 'power', note: AFTER_DISABLING, act: (name) => setDisabled(name, true) },
   { word: 'End', need: 'run', past: 'ended', icon: 'stop', act: endRuns },
@@ -34,6 +35,12 @@ export function Bulk({ names, done }) {
     ${ACTIONS.filter(({ need }) => may(need)).map((action) => html`<button key=${action.word} type="button" class="button ${action.danger ? 'danger' : ''}"
       onClick=${() => perform(action)}><${Icon} name=${action.icon} />${action.word}</button>`)}
   </div>`;
+}
+
+/** Repeat a job's newest failure. A job that works is left alone, because its last failure may be weeks old. */
+async function repeatFailure(name) {
+  if ((await get(jobPath(name))).status === 'success') throw new Error('its newest run has succeeded');
+  await postOnce(jobPath(name, 'rerun'));
 }
 
 /** Call `act` for each name, a few at a time, and return the errors. */
