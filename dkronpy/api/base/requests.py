@@ -113,7 +113,7 @@ def expected_revision(request: web.Request, stored: int) -> int | None:
     if if_match is not None:
         if stored and matches_etag(if_match, etag(stored)):
             return stored
-        raise HttpError(412, "the job has changed since you read it: read it again and use its new ETag")
+        raise HttpError(412, "somebody has changed or deleted the job since you read it: read it again")
     if request.headers.get("If-None-Match") == "*":
         if stored:
             raise HttpError(412, "the job already exists")

@@ -93,7 +93,8 @@ def test_saving_an_outdated_edit_is_rejected(dashboard: Dashboard) -> None:
     assert browser.violations() == []
     dashboard.server.call("PATCH", "/v1/jobs/edited", {"owner": "somebody"})
     browser.click("dialog button", "Save")
-    browser.shows("Not saved.", "read it again")
+    browser.shows("edited was changed while you were editing")
+    browser.click("dialog button", "Back")
     assert browser.refused(400) >= 1, "the preview of the unfinished schedule"
     assert browser.refused(412) == 1
     dashboard.open("/jobs/edited?tab=changes")
@@ -189,10 +190,10 @@ def test_preview_and_run_a_backfill(dashboard: Dashboard) -> None:
     browser.put("#backfill-from", "2020-01-01T00:00:00")
     browser.put("#backfill-to", "2020-01-01T02:30:00")
     browser.click("dialog button", "Preview")
-    browser.shows("3 fires will run", "1 Jan 2020, 02:00:00")
+    browser.shows("3 runs will start", "1 Jan 2020, 02:00:00")
     assert dashboard.server.call("GET", "/v1/jobs/past")["success_count"] == 0
-    browser.click("dialog button", "Run 3 fires")
-    browser.shows("3 fires of past will run.", "by a backfill")
+    browser.click("dialog button", "Start 3 runs")
+    browser.shows("3 runs of past will start.", "by a backfill")
     until(lambda: dashboard.server.call("GET", "/v1/jobs/past")["success_count"] == 3, 60, "they ran")
 
 

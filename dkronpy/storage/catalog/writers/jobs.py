@@ -280,5 +280,4 @@ def parent_errors(
 
 def _check_expected(job: Versioned[Job] | None, expect: int | None) -> None:
     if expect is not None and expect != (0 if job is None else job.revision):
-        fix = "read it again (the ETag names its revision)"
-        raise writing.EditConflictError("", f"the job has changed since it was read: {fix}")
+        raise writing.EditConflictError("", "the job has changed since it was read: read it again")

@@ -169,6 +169,7 @@ def test_edit_parents_on_a_phone_and_correct_every_error(dashboard: Dashboard) -
         "parents": [{"job": "form-extract", "on": "success"}, {"job": "form-check", "on": "completion"}],
         "require": "all",
         "window": "6h",
+        "match": "oldest",
     }
     assert (made["schedule"], made["blackouts"], made["calendars"], made["owner"]) == ("", [], [], "me")
     assert (made["parameters"][0]["name"], made["parameters"][0]["default"]) == ("FIRST", "")

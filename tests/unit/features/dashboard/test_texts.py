@@ -80,5 +80,5 @@ def test_modules_are_small_and_have_licences() -> None:
             lines = file.read_text().splitlines()
             assert len(lines) <= 400, file
             assert lines[0].startswith(("//", "/*")), f"{file} has no comment that describes it"
-    for name in ("preact", "signals", "htm", "uplot", "diff"):
+    for name in ("preact", "signals", "htm", "uplot", "diff", "diff3", "codemirror"):
         assert "copyright" in (STATIC / "vendor" / f"{name}.LICENSE").read_text().lower()

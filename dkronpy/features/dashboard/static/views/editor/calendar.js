@@ -1,23 +1,24 @@
 // The form for a calendar: its days, public holidays, an iCalendar file, hours, and whether it applies to every job.
 import { html, useState } from '../../lib.js';
-import { get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
 import { VIEWER } from '../../core/time.js';
 import { eventsOf, inWords } from '../../parts/excluded.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
+import { readVersion, useMergedSaving } from './conflict/saving.js';
 import { Blackouts } from './exclusions.js';
 import { Faults } from './faults.js';
 import { Completions, Field } from './field.js';
 import { listAt } from './fields.js';
 import { Fold } from './fold.js';
-import { put, useDraft, useSaving, withPreview } from './form.js';
+import { put, useDraft, withPreview } from './form.js';
 import { useAnswer } from './preview.js';
 import { Names } from './rows.js';
 
 const SHOWN = 12;
 const EXCLUDING = ['timezone', 'days', 'holidays', 'icalendar', 'blackouts'];
 const BLANK = { name: '', description: '', all_jobs: false, days: [], holidays: [], icalendar: '', blackouts: [] };
+const CALENDAR = { noun: 'calendar', definitionOf: ({ holiday_days: _, ...calendar }) => calendar };
 
 const LETTERS = [...'ABCDEFGHIJKLMNOPQRSTUVWXYZ'];
 const countryNames = new Intl.DisplayNames('en', { type: 'region', fallback: 'none' });
@@ -26,23 +27,23 @@ const COUNTRIES = LETTERS.flatMap((first) => LETTERS.map((second) => [first + se
 
 /** `name`: the calendar to edit; without one, a new calendar. */
 export function CalendarEditor({ name }) {
-  const fresh = () => Promise.resolve({ ...BLANK, timezone: VIEWER });
-  const { data, error } = useLoad((signal) => (name ? get(`calendars/${encodeURIComponent(name)}`, {}, { signal }) : fresh()), [name]);
+  const fresh = () => Promise.resolve({ definition: { ...BLANK, timezone: VIEWER } });
+  const { data, error } = useLoad((signal) => (name ? readVersion(CALENDAR, name, signal) : fresh()), [name]);
   const crumbs = html`<a href=${href(['calendars'])}>Calendars</a>${name && html` / <a href=${href(['calendars', name])}>${name}</a>`}`;
   return html`<${Heading} title=${name ? `Edit ${name}` : 'New calendar'} crumbs=${crumbs} />
     ${error && html`<${Failure} error=${error} />`}
-    ${data && html`<${Form} key=${name} name=${name} calendar=${data} />`}`;
+    ${data && html`<${Form} key=${name} name=${name} opened=${data} />`}`;
 }
 
-function Form({ name, calendar: { holiday_days: _, ...calendar } }) {
-  const plain = useDraft(calendar, Boolean(name));
+function Form({ name, opened }) {
+  const plain = useDraft(opened.definition, Boolean(name));
   const preview = useAnswer('calendar/preview', plain.draft, EXCLUDING, { count: SHOWN });
   const form = withPreview(plain, preview);
   const { draft, faults } = form;
-  const { save } = useSaving(form);
+  const { save, dialog } = useMergedSaving(form, CALENDAR, name ? opened : null, (body, version) => put('calendars', !version, body).then(() => ['calendars', body.name]));
   const submit = (event) => {
     event.preventDefault();
-    return save(() => put('calendars', !name, draft).then(() => ['calendars', draft.name]));
+    return save();
   };
   const hours = listAt(draft, 'blackouts').length;
   return html`<form class="editor" onSubmit=${submit} novalidate>
@@ -69,7 +70,7 @@ function Form({ name, calendar: { holiday_days: _, ...calendar } }) {
       <button type="submit" class="button primary">Save</button>
       <a class="button" href=${name ? href(['calendars', name]) : href(['calendars'])}>Cancel</a>
     </div><div><${Card} title="Next excluded" aside=${preview.data?.timezone}><${Next} preview=${preview} /><//></div></div>
-  </form>`;
+  </form>${dialog}`;
 }
 
 function Next({ preview: { data, error } }) {

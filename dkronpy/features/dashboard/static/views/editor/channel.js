@@ -1,5 +1,5 @@
 // The form for a channel. The server never returns secrets: the form says which ones are set, and sends only new ones.
-import { html, useEffect, useRef, useState } from '../../lib.js';
+import { html, useEffect, useRef } from '../../lib.js';
 import { ask, get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { go, href } from '../../core/router.js';
@@ -7,11 +7,12 @@ import { KINDS } from '../../parts/channel-kinds.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { channelPath, testChannel } from '../../parts/notifications.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
+import { readVersion, useMergedSaving } from './conflict/saving.js';
 import { Escalation } from './escalation.js';
 import { Blackouts, daily } from './exclusions.js';
 import { Faults, leadTo } from './faults.js';
 import { Completions, Field } from './field.js';
-import { put, useDraft, useSaving } from './form.js';
+import { put, useDraft } from './form.js';
 import { Options } from './options.js';
 import { Rows } from './rows.js';
 import { Secret } from './secret.js';
@@ -22,8 +23,17 @@ const RECEIVES = { '': 'only what is chosen below', urgent: 'urgent jobs and ala
 const NONE = {};
 const HINTS = { items: 'One per line.', pairs: 'NAME=value, one per line.' };
 
-/** The fields that the server adds. */
-const TOLD = ['type', 'target', 'secrets', 'fault', 'unused', 'updated_at', 'updated_by'];
+/** The fields that the server adds. It also adds `type`, which the draft keeps. */
+const TOLD = ['target', 'secrets', 'fault', 'unused', 'updated_at', 'updated_by'];
+
+const CHANNEL = {
+  noun: 'channel',
+  definitionOf: (channel) => Object.fromEntries(Object.entries(channel).filter(([field]) => !TOLD.includes(field))),
+  units: [{
+    name: 'where it sends to', kind: (channel) => channel.notifier || channel.type, secret: true,
+    paths: ['type', ...Object.values(KINDS).flatMap(({ inputs }) => inputs.map(({ path }) => path.split('.')[0]))],
+  }],
+};
 
 /** The fields of a kind before anything is entered. */
 const emptyOf = (kind) => (KINDS[kind].inputs[0].path === kind ? {} : { [kind]: {} });
@@ -31,11 +41,11 @@ const emptyOf = (kind) => (KINDS[kind].inputs[0].path === kind ? {} : { [kind]: 
 /** `name`: the channel to edit; without one, a new channel. A link may choose its `kind`. */
 export function ChannelEditor({ name, kind }) {
   const chosen = !name && Object.hasOwn(KINDS, kind ?? '') ? kind : '';
-  const { data, error } = useLoad((signal) => Promise.all([name && get(channelPath(name), {}, { signal }), get('channels', {}, { signal })]), [name]);
-  const [channel, all] = data ?? [];
+  const { data, error } = useLoad((signal) => Promise.all([name && readVersion(CHANNEL, name, signal), get('channels', {}, { signal })]), [name]);
+  const [opened, all] = data ?? [];
   return html`<${Heading} title=${name ? `Channel ${name}` : 'New channel'} crumbs=${html`<a href=${href(['notifications'])}>Notifications</a>`} />
     ${error && html`<${Failure} error=${error} />`}
-    ${data && html`<${Form} key=${name} name=${name} channel=${channel || blank(chosen || 'mail', all)} chosen=${chosen}
+    ${data && html`<${Form} key=${name} name=${name} opened=${opened || null} start=${opened?.record ?? blank(chosen || 'mail', all)} chosen=${chosen}
       others=${all.map((one) => one.name).filter((one) => one !== name)} />`}`;
 }
 
@@ -44,12 +54,17 @@ function blank(kind, others) {
   return { ...BLANK, ...emptyOf(kind), name: others.length ? '' : 'ops', default: !others.some((one) => one.default), type: kind, secrets: [] };
 }
 
-function Form({ name, channel, chosen, others }) {
-  const start = Object.fromEntries(Object.entries(channel).filter(([field]) => !TOLD.includes(field)));
-  const form = { ...useDraft(start, Boolean(name)), names: { channels: others } };
+function Form({ name, opened, start, chosen, others }) {
+  const form = { ...useDraft(CHANNEL.definitionOf(start), Boolean(name)), names: { channels: others } };
   const { draft } = form;
-  const [kind, setKind] = useState(channel.type);
-  const { save } = useSaving(form);
+  const kind = draft.type;
+  const tests = useRef(false);
+  const { stored, save, dialog } = useMergedSaving(form, CHANNEL, opened, async ({ type: _, ...body }, version) => {
+    await put('channels', !version, body);
+    if (tests.current) testChannel(body.name); // tells its result on the next page
+    return ['notifications'];
+  });
+  const channel = stored?.record ?? start;
   const notifiers = useLoad((signal) => get('notifiers', {}, { signal }), []).data ?? [];
   const kinds = Object.entries(KINDS).filter(([one, { inputs }]) => inputs[0].type !== 'notifier' || notifiers.length || kind === one);
   const { inputs = [], notice } = KINDS[kind] ?? {};
@@ -58,9 +73,8 @@ function Form({ name, channel, chosen, others }) {
   const turn = (other) => {
     const own = inputs.map(({ path }) => path.split('.')[0]);
     kept.current[kind] = Object.fromEntries(own.map((field) => [field, draft[field]]));
-    form.changeAll({ ...draft, ...Object.fromEntries(own.map((field) => [field, undefined])), ...(kept.current[other] ?? emptyOf(other)) });
+    form.changeAll({ ...draft, ...Object.fromEntries(own.map((field) => [field, undefined])), ...(kept.current[other] ?? emptyOf(other)), type: other });
     own.forEach(form.forget);
-    setKind(other);
   };
   const has = (secret) => channel.type === kind && (draft.notifier ?? '') === (channel.notifier ?? '') && channel.secrets.includes(secret);
   // A new channel may start as a default one, which would page people for every job.
@@ -72,12 +86,8 @@ function Form({ name, channel, chosen, others }) {
   const submit = (event) => {
     event.preventDefault();
     if (!draft[kind] && !has(kind)) return form.refuse([{ field: kind, message: 'is missing' }]);
-    const tests = event.submitter?.name === 'test';
-    return save(async () => {
-      await put('channels', !name, draft);
-      if (tests) testChannel(draft.name); // tells its result on the next page
-      return ['notifications'];
-    });
+    tests.current = event.submitter?.name === 'test';
+    return save();
   };
   const remove = async () => {
     if (!(await confirm('Delete the channel', `Delete ${name}? Messages that wait for it are not sent.`, { action: 'Delete', danger: true }))) return;
@@ -127,7 +137,7 @@ function Form({ name, channel, chosen, others }) {
       <a class="button" href=${href(['notifications'])}>Cancel</a>
       ${name && html`<span class="grow"></span><button type="button" class="button danger" onClick=${remove}>Delete</button>`}
     </div></div>
-  </form>`;
+  </form>${dialog}`;
 }
 
 /** One of a kind's inputs. The `first` says where messages go. */

@@ -1,8 +1,10 @@
-// What a job runs: a command, an HTTP request, what another executor does, or nothing because it runs elsewhere.
+// What a job runs: a command or script, an HTTP request, what another executor does, or nothing because it runs elsewhere.
 import { html, useRef } from '../../lib.js';
 import { Field } from './field.js';
-import { BLANK, COMMAND, EXECUTORS } from './fields.js';
+import { BLANK, EXECUTORS, REQUEST } from './fields.js';
 import { Options } from './options.js';
+import { CommandOrScript } from './script/source.js';
+import { TryButton } from './script/trial.js';
 
 /** The executors to choose from: those that some node has, and the job's own. */
 function choicesOf(executors, chosen) {
@@ -11,7 +13,7 @@ function choicesOf(executors, chosen) {
   return { ...usual, ...Object.fromEntries(others.map(({ name }) => [name, name])), external };
 }
 
-export function Command({ form }) {
+export function Command({ form, trial }) {
   const { draft, executors, executor } = form;
   const kept = useRef({}); // what was entered for the other executors
   const turn = (other) => {
@@ -21,10 +23,14 @@ export function Command({ form }) {
   const named = !(draft.executor in EXECUTORS);
   const away = named && executors && !executor?.nodes.length;
   return html`<div class="part fields">
-    <${Field} form=${form} field=${{ path: 'executor', label: 'Runs', kind: 'choice', inline: true, choices: choicesOf(executors ?? [], draft.executor), write: turn }} />
+    <div class="runs-what">
+      <${Field} form=${form} field=${{ path: 'executor', label: 'Runs', kind: 'choice', inline: true, choices: choicesOf(executors ?? [], draft.executor), write: turn }} />
+      ${draft.executor !== 'external' && html`<${TryButton} trial=${trial} />`}
+    </div>
     ${named && executor?.description && html`<p class="field wide small muted">${executor.description}</p>`}
     ${away && html`<p class="field wide small tone-warn" role="status">No live node can run ${draft.executor || 'this'} now: runs would wait or be skipped.${!executor && ' No server knows its options: they are in the JSON.'}</p>`}
-    ${COMMAND.filter((field) => field.when(draft)).map((field) => html`<${Field} key=${field.path} form=${form} field=${field} />`)}
+    ${draft.executor === 'shell' && html`<${CommandOrScript} form=${form} />`}
+    ${REQUEST.filter((field) => field.when(draft)).map((field) => html`<${Field} key=${field.path} form=${form} field=${field} />`)}
     ${executor && html`<${Options} form=${form} path="executor_config" options=${executor.options.filter((option) => option.required)} />`}
   </div>`;
 }

@@ -1,99 +1,128 @@
 // The job editor: a form with a preview and JSON beside it, and a diff before saving.
-import { html, useEffect, useRef, useState } from '../../lib.js';
+import { html, signal, useEffect, useRef, useState } from '../../lib.js';
 import { ask, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
-import { href, route } from '../../core/router.js';
-import { VIEWER } from '../../core/time.js';
+import { go, href, route } from '../../core/router.js';
 import { Difference, differences } from '../../parts/difference.js';
 import { Dialog, toast } from '../../parts/dialog.js';
 import { Failure, Heading } from '../../parts/page.js';
 import { Command } from './command.js';
+import { TakeOver } from './conflict/dialog.js';
+import { readVersion, useMergedSaving } from './conflict/saving.js';
+import { cloneOf, freshJob, stepAfter } from './drafts.js';
 import { Environment } from './environment.js';
 import { Exclusions } from './exclusions.js';
 import { Faults, leadTo } from './faults.js';
 import { Completions, Field } from './field.js';
-import { BLANK, definitionOf, SECTIONS, valueAt } from './fields.js';
+import { definitionOf, hasScript, SECTIONS, valueAt } from './fields.js';
 import { Fold } from './fold.js';
-import { useForm, useSaving } from './form.js';
+import { useForm } from './form.js';
 import { Json } from './json.js';
 import { Name } from './name.js';
 import { Notify } from './notify.js';
 import { FurtherOptions } from './options.js';
 import { Parameters } from './parameters.js';
+import { hasParents, ParentVariables } from './parents.js';
 import { Preview } from './preview.js';
 import { Names } from './rows.js';
 import { Schedules } from './schedules.js';
+import { Trial, useTrial } from './script/trial.js';
 import { isSet, toldOf } from './told.js';
 import { When } from './when.js';
-import { oneNode, Where } from './where.js';
+import { Where } from './where.js';
 
 const PARTS = { schedules: Schedules, exclusions: Exclusions, parameters: Parameters, notify: Notify };
 
-/** A new job runs on one node, and follows the clock of whoever writes it. */
-const fresh = async (signal) => ({ job: { ...BLANK, timezone: VIEWER, tags: await oneNode(signal) }, tag: '' });
+/** Below this width, the side panel is under the form (css/editor.css). */
+const NARROW = matchMedia('(max-width: 960px)');
+const narrow = signal(NARROW.matches);
+NARROW.addEventListener('change', () => (narrow.value = NARROW.matches));
 
-/** `name`: the job to edit; `from`: the job to clone. */
-export function Editor({ name, from }) {
-  const source = name ?? from;
-  const { data, error } = useLoad((signal) => (source ? fetchJob(source, signal) : fresh(signal)), [source]);
-  const title = name ? `Edit ${name}` : from ? `Clone of ${from}` : 'New job';
+const JOB = {
+  noun: 'job',
+  definitionOf,
+  conditional: true,
+  units: [
+    { name: 'what it runs', paths: ['executor', 'executor_config'], kind: (job) => job.executor },
+    { name: 'the command or script', paths: ['command', 'shell', 'script'].map((option) => `executor_config.${option}`), kind: hasScript },
+    { name: 'when it runs', paths: ['schedule', 'schedules', 'parent_job', 'depends_on'], kind: (job) => [Boolean(job.parent_job), Boolean(job.depends_on)] },
+    { name: 'where it runs', paths: ['tags'], kind: (job) => job.tags },
+  ],
+};
+
+/** `name`: the job to edit; `from`: the job to clone; `after`: the job that the new one follows. */
+export function Editor({ name, from, after }) {
+  const source = name ?? from ?? after;
+  const { data, error } = useLoad(async (signal) => {
+    if (!source) return { start: await freshJob(signal) };
+    const opened = await readVersion(JOB, source, signal);
+    if (name) return { opened, start: opened.definition };
+    return { start: from ? cloneOf(opened.definition) : await stepAfter(opened.definition, signal) };
+  }, [source]);
+  const title = name ? `Edit ${name}` : from ? `Clone of ${from}` : after ? `New step after ${after}` : 'New job';
   const crumbs = html`<a href=${href(['jobs'])}>Jobs</a>${source && html` / <a href=${href(['jobs', source])}>${source}</a>`}`;
   return html`<${Heading} title=${title} crumbs=${crumbs} />
     ${error && html`<${Failure} error=${error} />`}
-    ${data && html`<${Form} key=${source} name=${name} before=${data.job} tag=${data.tag} origin=${data.origin} start=${name || !from ? data.job : cloned(data.job)} />`}`;
+    ${data && html`<${Form} key=${source} name=${name} after=${after} ...${data} />`}`;
 }
 
-async function fetchJob(name, signal) {
-  const response = await ask('GET', jobPath(name), { signal });
-  const job = await response.json();
-  return { job: definitionOf(job), tag: response.headers.get('ETag'), origin: job.source };
+/** The path and query to which the form leads back: the run of a chain if the user came from there, or else the job. */
+function pageOf(name) {
+  const { chain } = route.value.query;
+  return chain ? [['jobs', name, 'chain', chain], { step: name }] : [['jobs', name]];
 }
 
-function cloned(job) {
-  return { ...job, name: `${job.name}-copy`, hash_id: job.hash_id === job.name ? '' : job.hash_id };
-}
-
-function Form({ name, before, tag, origin, start }) {
+function Form({ name, after, opened = null, start }) {
   const form = useForm(start, Boolean(name));
   const { draft, errors } = form;
   const [beside, setBeside] = useState('preview');
   const [asking, setAsking] = useState(false);
-  const { busy, save } = useSaving(form);
-  const changes = differences(name ? before : {}, draft);
+  const trial = useTrial(draft);
+  const continues = useRef(false); // whether the form for the next step follows
+  const { stored, save, check, dialog } = useMergedSaving(form, JOB, opened, async (body, version) => {
+    const response = version
+      ? await ask('PUT', jobPath(name), { body, query: version.record.source ? { take: 'true' } : {}, headers: { 'If-Match': version.tag } })
+      : await ask('POST', 'jobs', { body, headers: { 'If-None-Match': '*' } });
+    const { warnings = [] } = await response.json();
+    toast(version ? `${name} was changed.` : `${body.name} was created.`);
+    const unseen = warnings.filter(({ field }) => !form.warnings(field).length);
+    unseen.forEach(({ field, message }) => toast(`${body.name} may not do what you mean. ${field}: ${message}.`, true));
+    form.release();
+    if (continues.current) go(['new'], { after: body.name });
+    else go(...pageOf(body.name));
+  });
+  const before = stored?.definition;
+  const changes = differences(before ?? {}, draft);
   const submit = (event) => {
     event.preventDefault();
-    return name ? setAsking(true) : store();
+    if (panel.current.querySelector('textarea[aria-invalid]')) return form.refuse([{ field: '', message: 'The JSON has an error. Correct it first, or what you wrote there would be lost.' }]);
+    continues.current = event.submitter?.name === 'continue';
+    return name ? check(() => setAsking(true)) : save();
   };
   const store = () => {
     setAsking(false);
-    return save(async () => {
-      const response = name
-        ? await ask('PUT', jobPath(name), { body: draft, query: origin ? { take: 'true' } : {}, headers: { 'If-Match': tag } })
-        : await ask('POST', 'jobs', { body: draft, headers: { 'If-None-Match': '*' } });
-      const { warnings = [] } = await response.json();
-      toast(name ? `${name} was changed.` : `${draft.name} was created.`);
-      const unseen = warnings.filter(({ field }) => !form.warnings(field).length);
-      unseen.forEach(({ field, message }) => toast(`${draft.name} may not do what you mean. ${field}: ${message}.`, true));
-      return ['jobs', draft.name];
-    });
+    return save();
   };
   const panel = useRef(null);
   const turned = useRef(false);
   useEffect(() => {
     if (turned.current) panel.current.scrollIntoView({ block: 'nearest' }); // on a phone the panel is below the form
   }, [beside]);
-  useEffect(() => void leadTo(route.value.query.at ?? ''), []); // links lead to a field
+  useEffect(() => void leadTo(route.value.query.at ?? (after ? 'name' : '')), []); // links lead to a field
   const turn = (other) => {
     turned.current = true;
     setBeside(other);
   };
+  const tried = trial.asked && html`<${Trial} trial=${trial} onElsewhere=${() => turn('JSON')} />`;
   return html`<form class="editor" onSubmit=${submit} novalidate>
     <div class="stack">
       ${errors.length > 0 && html`<${Faults} errors=${errors} attempt=${form.attempt} onElsewhere=${() => turn('JSON')} />`}
       <section class="card asked" aria-label="The job">
         <${Name} form=${form} />
         <${When} form=${form} />
-        <${Command} form=${form} />
+        <${Command} form=${form} trial=${trial} />
+        ${narrow.value && tried}
+        ${draft.executor === 'shell' && hasParents(draft) && html`<${ParentVariables} draft=${draft} />`}
         ${draft.executor !== 'external' && html`<${Where} form=${form} />`}
       </section>
       ${form.executor && html`<${FurtherOptions} form=${form} options=${form.executor.options} />`}
@@ -102,22 +131,24 @@ function Form({ name, before, tag, origin, start }) {
     </div>
     <div class="beside stack">
       <div class="row deciding">
-        <button type="submit" class="button primary" disabled=${busy}>${name ? 'Save…' : 'Create'}</button>
-        <a class="button" href=${name ? href(['jobs', name]) : href(['jobs'])}>Cancel</a>
+        <button type="submit" class="button primary">${name ? 'Save…' : 'Create'}</button>
+        <a class="button" href=${name ?? after ? href(...pageOf(name ?? after)) : href(['jobs'])}>Cancel</a>
         <span class="grow"></span>
         <div class="row" role="group" aria-label="Side panel">
           ${['preview', 'JSON'].map((one) => html`<button key=${one} type="button" class="button" aria-pressed=${beside === one} onClick=${() => turn(one)}>${one === 'JSON' ? 'JSON' : 'Preview'}</button>`)}
         </div>
+        ${!name && hasParents(draft) && html`<button type="submit" name="continue" class="button continues">Create and add the next step</button>`}
       </div>
-      <div ref=${panel}>${beside === 'JSON' ? html`<${Json} draft=${draft} onDraft=${form.changeAll} />` : html`<${Preview} draft=${draft} before=${name && before} preview=${form.preview} able=${form.executor?.nodes} />`}</div>
+      ${!narrow.value && tried}
+      <div ref=${panel}>${beside === 'JSON' ? html`<${Json} draft=${draft} onDraft=${form.changeAll} />` : html`<${Preview} draft=${draft} before=${before} preview=${form.preview} able=${form.executor?.nodes} />`}</div>
     </div>
     ${asking && html`<${Dialog} title="Save ${name}?" onClose=${() => setAsking(false)}>
       ${Object.keys(changes).length ? html`<${Difference} changes=${changes} />` : html`<p>No changes.</p>`}
-      ${origin && html`<p class="tone-warn">This job comes from ${origin} on the servers. Saving takes the job over: the directory no longer changes it.</p>`}
+      <${TakeOver} source=${stored.record.source} />
       <div class="actions"><button type="button" class="button" onClick=${() => setAsking(false)}>Back</button>
         <button type="button" class="button primary" onClick=${store}>Save</button></div>
     <//>`}
-  </form>`;
+  </form>${dialog}`;
 }
 
 function Section({ form, section }) {

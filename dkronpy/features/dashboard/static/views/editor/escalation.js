@@ -1,4 +1,4 @@
-// Choosing channels, and who is told next if nobody takes a failure.
+// Choosing channels, and who is told next if nobody acknowledges a failure.
 import { html } from '../../lib.js';
 import { Field } from './field.js';
 
@@ -20,7 +20,7 @@ export function Escalation({ form, path, escalate, write }) {
   const to = [escalate?.to ?? []].flat();
   const fault = [...form.faults(path), ...form.faults(`${path}.to`, true)].join('; ');
   return html`<div class="escalation">
-    <fieldset class="checks" tabindex="-1" data-path=${path}><legend>If nobody takes a failure, also tell</legend>
+    <fieldset class="checks" tabindex="-1" data-path=${path}><legend>If nobody acknowledges a failure, also tell</legend>
       <${Checks} choices=${channelChoices(form, to)} list=${to} path="${path}.to" write=${(list) => write(list.length ? { ...escalate, to: list } : null)} /></fieldset>
     ${fault && html`<p class="small error" role="alert">${fault}</p>`}
     ${to.length > 0 && html`<div class="fields"><${Field} form=${form} field=${{

@@ -2,11 +2,11 @@
 import { html, useLayoutEffect, useRef } from '../../lib.js';
 
 /** Gets the focus after each `attempt`. `onElsewhere` opens the JSON for errors without a field in the form. */
-export function Faults({ errors, attempt, onElsewhere }) {
+export function Faults({ errors, attempt, onElsewhere, title = 'Not saved.' }) {
   const box = useRef(null);
   useLayoutEffect(() => box.current.focus(), [attempt]);
   const lead = (path) => () => leadTo(path) || onElsewhere();
-  return html`<div class="error-box" role="alert" tabindex="-1" ref=${box}>Not saved.
+  return html`<div class="error-box" role="alert" tabindex="-1" ref=${box}>${title}
     <ul>${errors.map(({ field, message }) => html`<li key=${field + message}>${field
       ? html`<button type="button" class="link" onClick=${lead(field)}>${field}</button> ` : ''}${message}</li>`)}</ul></div>`;
 }

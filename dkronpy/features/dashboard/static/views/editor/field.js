@@ -2,6 +2,7 @@
 import { html, useEffect, useRef, useState } from '../../lib.js';
 import { localTime } from '../../core/time.js';
 import { valueAt } from './fields.js';
+import { ScriptInput } from './script/input.js';
 
 /** The ids of the autocomplete lists, by kind of field. */
 const LISTS = { zone: 'zones', job: 'jobs', calendar: 'calendars', group: 'groups', country: 'countries' };
@@ -11,7 +12,8 @@ const FLAGS = { flag: { on: true, off: false }, 'text-flag': { on: 'true', off: 
 
 /**
  * `form`: from `useForm`; `field`: as in fields.js, with its `path` from the definition's root; `also`: more
- * errors; `shown`: another value than the draft's; `write(value)`: replaces the default change handler.
+ * errors; `shown`: another value than the draft's; `write(value)`: replaces the default change handler;
+ * `unseen`: only screen readers get the label.
  */
 export function Field({ form, field }) {
   const id = field.id ?? fieldId(field.path);
@@ -32,9 +34,9 @@ export function Field({ form, field }) {
     return html`<div class="field wide"><label class="check"><input type="checkbox" ...${shared} checked=${(value ?? null) === flag.on}
       onChange=${(event) => onValue(event.target.checked ? flag.on : flag.off)} />${field.label}</label>${notes}</div>`;
   }
-  const wide = field.wide ?? (field.inline || ['lines', 'prose', 'pairs'].includes(field.kind));
+  const wide = field.wide ?? (field.inline || ['lines', 'prose', 'pairs', 'script'].includes(field.kind));
   return html`<div class="field ${wide ? 'wide' : ''} ${field.inline ? 'inline' : ''}">
-    <label for=${id}>${field.label}${field.required && html`<span class="muted"> (required)</span>`}</label>
+    <label for=${id} class=${field.unseen ? 'unseen' : undefined}>${field.label}${field.required && html`<span class="muted"> (required)</span>`}</label>
     <${Input} form=${form} field=${field} value=${value} onValue=${onValue} shared=${shared} />
     ${notes}
   </div>`;
@@ -54,6 +56,8 @@ export function Input({ form, field, value, onValue, shared }) {
     }
     case 'lines':
       return html`<textarea class="input" rows=${field.rows ?? 4} spellcheck="false" placeholder=${field.placeholder ?? ''} ...${shared} value=${value ?? ''} onInput=${text}></textarea>`;
+    case 'script':
+      return html`<${ScriptInput} value=${value} onValue=${onValue} shared=${shared} focused=${field.focused} />`;
     case 'prose':
       return html`<textarea class="input prose" rows=${field.rows} ...${shared} value=${value ?? ''} onInput=${text}></textarea>`;
     case 'number':

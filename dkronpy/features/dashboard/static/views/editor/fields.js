@@ -6,13 +6,14 @@ const shell = (draft) => draft.executor === 'shell';
 const http = (draft) => draft.executor === 'http';
 const here = (draft) => draft.executor !== 'external';
 
-/** What jobs always can run. The form has fields of its own for it; options.js makes those of other executors. */
-export const EXECUTORS = { shell: 'a command', http: 'an HTTP request', external: 'nothing: the job runs elsewhere, and its hosts report it' };
+/** An empty script counts, because somebody is about to write it. A job that has both runs its command. */
+export const hasScript = ({ executor_config: config }) => typeof config?.script === 'string' && !config.command;
 
-/** The fields that say which command or request it is. */
-export const COMMAND = [
-  { path: 'executor_config.command', label: 'Command', kind: 'lines', rows: 2, when: shell, required: true },
-  { path: 'executor_config.shell', label: 'Run in a shell (pipes, variables, several lines)', kind: 'text-flag', when: shell },
+/** What jobs always can run. The form has fields of its own for it; options.js makes those of other executors. */
+export const EXECUTORS = { shell: 'a command or script', http: 'an HTTP request', external: 'nothing: the job runs elsewhere, and its hosts report it' };
+
+/** The fields that say which request it is. */
+export const REQUEST = [
   { path: 'executor_config.method', label: 'Method', kind: 'text', when: http, required: true, placeholder: 'GET' },
   { path: 'executor_config.url', label: 'URL', kind: 'text', when: http, required: true },
 ];
@@ -33,6 +34,7 @@ export const SECTIONS = [
     title: 'Command options', hint: 'environment, user, limits, timeout', when: (draft) => shell(draft) || http(draft),
     fields: [
       { path: 'executor_config.env', kind: 'environment', when: shell },
+      { path: 'executor_config.env_file', label: 'Environment file', kind: 'text', mono: true, wide: true, when: shell, help: 'The path of a file on the node, with a NAME=value on each line. Each run reads it.' },
       { path: 'executor_config.cwd', label: 'Working directory', kind: 'text', mono: true, when: shell },
       { path: 'executor_config.su', label: 'User', kind: 'text', when: shell, help: 'user or user:group; the agent must be allowed to change users.' },
       { path: 'executor_config.mem_limit', label: 'Memory limit', kind: 'text', when: shell, help: 'Such as 512MB. The job is killed if it uses more.' },
@@ -68,7 +70,7 @@ export const SECTIONS = [
       { path: 'retry.initial', label: 'First retry after', kind: 'text' },
       { path: 'retry.on', label: 'Retry on', kind: 'choice', choices: { same: 'the same node', any: 'any matching node' } },
       { path: 'catchup.window', label: 'Catch-up window', kind: 'text', help: 'How late a run may still start, such as 10m.' },
-      { path: 'catchup.policy', label: 'Late fires to run', kind: 'choice', choices: { all: 'all', latest: 'only the latest', none: 'none' } },
+      { path: 'catchup.policy', label: 'Late runs to start', kind: 'choice', choices: { all: 'all', latest: 'only the latest', none: 'none' } },
     ],
   },
   { title: 'Notifications', hint: 'as the channels’ rules say', part: 'notify', paths: ['notify', 'grace', 'expected'] },

@@ -77,7 +77,7 @@ function useNames(sought) {
 
 /**
  * {busy, save}. `save(write)` runs `write()`, which stores the record and may resolve to the path of the view to show then.
- * If that fails, the form shows why.
+ * If that fails, the form shows why. If it resolves to false, nothing was stored and the form stays.
  */
 export function useSaving(form) {
   const [busy, setBusy] = useState(false);
@@ -85,6 +85,7 @@ export function useSaving(form) {
     setBusy(true);
     try {
       const path = await write();
+      if (path === false) return setBusy(false);
       form.refuse([]);
       form.release();
       if (path) go(path);

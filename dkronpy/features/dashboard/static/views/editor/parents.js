@@ -6,6 +6,7 @@ import { Fault, Rows } from './rows.js';
 
 const OUTCOMES = { success: 'succeeded', failure: 'failed', completion: 'ended, with any result' };
 const REQUIRE = { all: 'all have: one run for all', any: 'any has: one run for each' };
+const MATCH = { oldest: 'use its oldest waiting run', newest: 'use its newest run' };
 const WHOLE = { parents: [], require: 'all', window: '24h' };
 
 export function Parents({ form }) {
@@ -26,7 +27,21 @@ export function Parents({ form }) {
       <${Field} form=${form} field=${{ path: 'depends_on.require', label: 'Run when', kind: 'choice', choices: REQUIRE }} />
       ${draft.depends_on.require !== 'any' && html`<${Field} form=${form} field=${{
         path: 'depends_on.window', label: 'Within', kind: 'text', empty: '', help: 'How far apart the parents’ runs may end, such as 24h.',
+      }} /><${Field} form=${form} field=${{
+        path: 'depends_on.match', label: 'If a parent has run several times', kind: 'choice', choices: MATCH, wide: true,
+        help: 'Only for unrelated parents. Runs that come from the same run of an earlier step always belong together.',
       }} />`}</div>`}`;
+}
+
+/** How a command gets what its parents have made. */
+export function ParentVariables({ draft }) {
+  const parents = draft.parent_job ? [draft.parent_job] : listAt(draft, 'depends_on.parents').map((one) => one?.job ?? one);
+  const first = String(parents[0] ?? '');
+  const prefix = parents.length > 1 ? `$PARENT_${first.toUpperCase().replace(/[^A-Z0-9]/g, '_')}` : '$PARENT';
+  return first && html`<div class="parent-variables small muted">
+    <p>If ${first} runs <code>${'echo file=a.csv >> "$RETURN_DATA_FILE"'}</code>, this step has <code>a.csv</code> in <code>${prefix}_DATA_FILE</code>.</p>
+    <p><code>$CHAIN_SCHEDULE_TIME</code> is when the first step was due, and <code>$PARENTS_FILE</code> has the parents’ runs as JSON. A trial run has no parents.</p>
+  </div>`;
 }
 
 /** Whether the job runs only when triggered. */

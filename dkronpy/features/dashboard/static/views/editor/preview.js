@@ -76,7 +76,7 @@ function placed(problems = [], standing) {
 
 /** The server's warnings about what the draft runs. `described`: its executor, if that is neither shell nor http. */
 export function useCommandWarnings({ name, executor, executor_config: config }, described) {
-  const needed = NEEDED[executor] ?? described?.options.filter((option) => option.required).map((option) => option.name);
+  const needed = executor === 'shell' && config?.script ? [] : NEEDED[executor] ?? described?.options.filter((option) => option.required).map((option) => option.name);
   const complete = needed?.every((option) => String(config?.[option] ?? '').trim());
   const job = { name: NAME.test(name ?? '') ? name : 'job', schedule: '@manually', executor, executor_config: config };
   const asked = useSettled(complete ? JSON.stringify({ jobs: [job], dry_run: true }) : '');
@@ -98,7 +98,7 @@ export function Preview({ draft, before, preview, able }) {
   const allowed = useSettled(JSON.stringify(allowing(draft)));
   const nodes = useLoad((signal) => get('nodes', { ...query, ...JSON.parse(allowed) }, { signal }), [tags, allowed]);
   return html`<div class="stack">
-    <${Card} title=${hasParents(draft) ? 'Parents' : 'Next fires'}><${Timing} draft=${draft} preview=${preview} />
+    <${Card} title=${hasParents(draft) ? 'Parents' : 'Next runs'}><${Timing} draft=${draft} preview=${preview} />
       <${ChangedRuns} before=${before} timing=${timing} /><//>
     ${draft.executor !== 'external' && html`<${Card} title="Matching nodes">${nodes.data && html`<${Nodes} nodes=${nodes.data.filter((node) => node.status === 'alive' && (able?.includes(node.name) ?? true))} tags=${JSON.parse(tags)} />`}<//>`}
   </div>`;
@@ -117,7 +117,7 @@ function Timing({ draft, preview }) {
   const [first, ...further] = description.split('; and ');
   return html`<div class="in-words" role="status"><p>${first} (${timezone})</p>${further.map((words) => html`<p key=${words}>${words}</p>`)}</div>
     <${Fires} fires=${fires} job=${{ ...draft, timezone }} draft />
-    ${fires.length === 0 && html`<p class="muted">No more fires.</p>`}`;
+    ${fires.length === 0 && html`<p class="muted">No more runs.</p>`}`;
 }
 
 function Nodes({ nodes, tags }) {

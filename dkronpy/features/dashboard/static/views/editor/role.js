@@ -1,14 +1,15 @@
 // The form for a role. Built-in roles are only shown.
 import { html } from '../../lib.js';
-import { ask, get } from '../../core/api.js';
+import { ask } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { go, href } from '../../core/router.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { inWords } from '../../parts/roles.js';
+import { readVersion, useMergedSaving } from './conflict/saving.js';
 import { Faults } from './faults.js';
 import { Field } from './field.js';
-import { put, useDraft, useSaving } from './form.js';
+import { put, useDraft } from './form.js';
 
 const LEVELS = {
   viewer: ['Viewer', 'Sees jobs, their runs and why they ran.'],
@@ -17,6 +18,7 @@ const LEVELS = {
   admin: ['Administrator', 'Also manages the cluster, roles and tokens, if the role is for all jobs.'],
 };
 const BLANK = { name: '', description: '', level: 'viewer', jobs: [], owners: [], metadata: {}, output: null, executors: [], users: [], tags: {}, channels: [], concurrency_groups: [], groups: [] };
+const ROLE = { noun: 'role', definitionOf: ({ built_in: _, updated_at: __, updated_by: ___, ...role }) => role };
 const PATTERNS = 'One per line. * stands for any text.';
 const OWN_OR_SHARED = 'Empty: those of its team, and those of no team.';
 
@@ -24,19 +26,19 @@ const pathOf = (name) => `roles/${encodeURIComponent(name)}`;
 
 /** `name`: the role to edit; without one, a new role. */
 export function RoleEditor({ name }) {
-  const { data, error } = useLoad((signal) => (name ? get(pathOf(name), {}, { signal }) : Promise.resolve(BLANK)), [name]);
+  const { data, error } = useLoad((signal) => (name ? readVersion(ROLE, name, signal) : Promise.resolve({ definition: BLANK })), [name]);
   return html`<${Heading} title=${name ? `Role ${name}` : 'New role'} crumbs=${html`<a href=${href(['access'])}>Access</a> / <a href=${href(['access', 'roles'])}>Roles</a>`} />
     ${error && html`<${Failure} error=${error} />`}
-    ${data && (data.built_in ? html`<${Card} title=""><p>${inWords(data)}. This role is built in and can’t be changed.</p><//>` : html`<${Form} key=${name} name=${name} role=${data} />`)}`;
+    ${data && (data.record?.built_in ? html`<${Card} title=""><p>${inWords(data.record)}. This role is built in and can’t be changed.</p><//>` : html`<${Form} key=${name} name=${name} opened=${data} />`)}`;
 }
 
-function Form({ name, role: { built_in: _, updated_at: __, updated_by: ___, ...role } }) {
-  const form = useDraft(role, Boolean(name));
+function Form({ name, opened }) {
+  const form = useDraft(opened.definition, Boolean(name));
   const { draft } = form;
-  const { save } = useSaving(form);
+  const { save, dialog } = useMergedSaving(form, ROLE, name ? opened : null, (body, version) => put('roles', !version, body).then(() => ['access', 'roles']));
   const submit = (event) => {
     event.preventDefault();
-    return save(() => put('roles', !name, draft).then(() => ['access', 'roles']));
+    return save();
   };
   const remove = async () => {
     if (!(await confirm('Delete the role', `Delete ${name}? Who has it loses what it allows.`, { action: 'Delete', danger: true }))) return;
@@ -89,5 +91,5 @@ function Form({ name, role: { built_in: _, updated_at: __, updated_by: ___, ...r
       <a class="button" href=${href(['access', 'roles'])}>Cancel</a>
       ${name && html`<span class="grow"></span><button type="button" class="button danger" onClick=${remove}>Delete</button>`}
     </div><div><${Card} title="In words"><p class="in-words" role="status">${inWords(draft)}</p><//></div></div>
-  </form>`;
+  </form>${dialog}`;
 }

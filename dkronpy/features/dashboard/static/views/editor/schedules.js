@@ -12,7 +12,7 @@ const BLANK = { schedule: '', timezone: '', env: {} };
 export function Schedules({ form }) {
   return html`${!hasParents(form.draft) && html`<${Rows} form=${form} path="schedules" one="Schedule" first=${2} blank=${BLANK}
       row=${(path, entry) => html`<${Further} form=${form} path=${path} entry=${entry} />`}
-      help="The job runs when any of its schedules fires. The first one can stay empty if each has its own environment." />`}
+      help="The job runs on each of its schedules. The first one can stay empty if each has its own environment." />`}
     <div class="fields">
       <${Field} form=${form} field=${{ path: 'spread', label: 'Spread', kind: 'text', help: 'Delays the start by up to this long, by a fixed amount derived from the name. Such as 30m.' }} />
       <${Field} form=${form} field=${{ path: 'starts_at', label: 'Not before', kind: 'time', help: `Your time zone, ${VIEWER}.` }} />

@@ -1,4 +1,5 @@
 // What is set in each section of the job form, in a few words.
+import { targetWords } from '../../core/targets.js';
 import { show } from '../../core/time.js';
 import { BLANK, SECTIONS, valueAt } from './fields.js';
 
@@ -29,6 +30,7 @@ const WORDS = {
   calendars: names,
   blackouts: (list) => count(list, 'blackout'),
   'executor_config.env': () => 'environment',
+  'executor_config.env_file': (path) => `variables from ${path}`,
   'executor_config.cwd': (path) => `in ${path}`,
   'executor_config.su': (user) => `as ${user}`,
   'executor_config.mem_limit': (size) => `at most ${size}`,
@@ -38,7 +40,7 @@ const WORDS = {
   'executor_config.expectBody': () => 'expects a text',
   'executor_config.timeout': (length) => `ends after ${length}`,
   parameters: (list) => names(list.map((one) => one?.name)),
-  tags: (tags) => Object.entries(tags).map(([key, value]) => `${key}=${value}`).join(', '),
+  tags: targetWords,
   wait_for_target: (length) => `waits up to ${length} for a node`,
   concurrency: (choice) => `if one is still running, ${OVERLAP.choices[choice || OVERLAP.ifEmpty] ?? choice}`,
   concurrency_groups: (list) => `in ${names(list)}`,

@@ -85,5 +85,5 @@ function told(where, found, all, shared) {
   if (where.mode === 'node') return '';
   if (where.mode === 'each') return `${fitting} of ${all} with ${where.tag}`;
   if (where.tag !== shared) return `1 of ${fitting} with ${where.tag}`;
-  return all === 1 ? `There is one node. New ones count if they have ${shared}.` : `1 of ${all} nodes, which all have ${shared}`;
+  return all === 1 ? 'There is one node.' : `1 of ${all} nodes`;
 }

@@ -19,5 +19,5 @@ export function Words({ words }) {
   if (!words.data) return null;
   const { description, timezone, fires } = words.data;
   return html`<p class="small field wide words" role="status"><span>${description} (${timezone})</span>
-    <span class="muted">${fires.length ? `Next: ${fires.map((fire) => show(fire.time, 'short', timezone)).join(' · ')}` : 'No more fires.'}</span></p>`;
+    <span class="muted">${fires.length ? `Next: ${fires.map((fire) => show(fire.time, 'short', timezone)).join(' · ')}` : 'No more runs.'}</span></p>`;
 }

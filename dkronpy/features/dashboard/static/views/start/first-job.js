@@ -11,7 +11,7 @@ import { Icon } from '../../parts/icons.js';
 import { Card, Empty, Failure } from '../../parts/page.js';
 import { oneNode } from '../editor/where.js';
 import { FirstChannel } from './first-channel.js';
-import { EXAMPLE, openImport, usePaste } from './paste.js';
+import { EXAMPLE, openPasted, usePaste } from './paste.js';
 
 const JOB = { name: 'hello', schedule: '@every 1m', executor: 'shell', executor_config: { shell: 'true', command: 'echo "Hello from $(hostname)"' } };
 
@@ -29,13 +29,13 @@ export function FirstJob() {
 }
 
 function Crontab() {
-  usePaste(openImport);
+  usePaste(openPasted);
   const submit = (event) => {
     event.preventDefault();
-    openImport(event.target.elements.crontab.value);
+    openPasted(event.target.elements.crontab.value);
   };
-  return html`<${Card} title="Paste a crontab"><form class="stack-small" onSubmit=${submit}>
-    <p id="crontab-help" class="muted">Copy what <code>crontab -l</code> prints, and paste it anywhere on this page. You see the jobs before they are created.</p>
+  return html`<${Card} title="Paste a crontab or a script"><form class="stack-small" onSubmit=${submit}>
+    <p id="crontab-help" class="muted">Copy what <code>crontab -l</code> prints, and paste it anywhere on this page. You see the jobs before they are created. A script that begins with <code>#!</code> becomes one job.</p>
     <textarea name="crontab" class="input" rows="5" wrap="off" spellcheck="false" data-paste aria-label="Crontab" aria-describedby="crontab-help" placeholder=${EXAMPLE}></textarea>
     <div class="row"><button type="submit" class="button primary">Show the jobs</button></div>
   </form><//>`;

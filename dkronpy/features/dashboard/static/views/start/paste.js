@@ -1,17 +1,21 @@
-// Takes a crontab that is pasted anywhere on a page to the import. It may hold passwords, so it stays out of the address.
+// Takes a crontab that is pasted anywhere on a page to the import, and a script to the job form. It may hold passwords, so it stays out of the address.
 import { useLayoutEffect } from '../../lib.js';
 import { go } from '../../core/router.js';
+import { isScript } from '../editor/script/text.js';
 
 export const EXAMPLE = '30 2 * * * /opt/backup.sh\n*/15 * * * * php /srv/shop/stock.php';
 
 let waiting = '';
 
-export function openImport(text) {
+/** Some crontabs begin with #!, too. */
+const CRON_LINE = /^\s*([\d*][\d*,/-]*[ \t]+){3}\S+[ \t]+\S+[ \t]+\S|^@(hourly|daily|weekly|monthly|yearly|reboot)[ \t]/m;
+
+export function openPasted(text) {
   waiting = text;
-  go(['import']);
+  go([isScript(text) && !CRON_LINE.test(text) ? 'new' : 'import']);
 }
 
-/** The text that the import was opened with. Only the first call gets it. */
+/** The text that the import or the form was opened with. Only the first call gets it. */
 export function takePasted() {
   const text = waiting;
   waiting = '';

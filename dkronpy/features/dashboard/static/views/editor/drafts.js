@@ -1,0 +1,36 @@
+// The drafts with which the job form begins.
+import { VIEWER } from '../../core/time.js';
+import { takePasted } from '../start/paste.js';
+import { BLANK } from './fields.js';
+import { cleanScript } from './script/text.js';
+import { oneNode } from './where.js';
+
+/** A new job runs on one node, and follows the clock of whoever writes it. @param {AbortSignal} signal */
+export async function freshJob(signal) {
+  const job = { ...BLANK, timezone: VIEWER, tags: await oneNode(signal) };
+  const script = cleanScript(takePasted());
+  return script ? { ...job, executor_config: { script } } : job;
+}
+
+/** @param {any} job */
+export const cloneOf = (job) => ({ ...job, name: `${job.name}-copy`, hash_id: job.hash_id === job.name ? '' : job.hash_id });
+
+/** @param {Record<string, unknown>} values @param {string[]} keys */
+const pick = (values, keys) => Object.fromEntries(Object.entries(values).filter(([key]) => keys.includes(key)));
+
+/** Metadata that says where a job came from. A cutover would take a step with it for the old scheduler's job. */
+const ORIGIN = /^(imported_|recorded_with$|nrpe_command$)/;
+
+/** A step that runs after a job. It belongs to the same folder and team, runs in the same place, and notifies the same people. @param {any} parent @param {AbortSignal} signal */
+export async function stepAfter(parent, signal) {
+  return {
+    ...BLANK,
+    ...pick(parent, ['owner', 'owner_email', 'timezone', 'notify']),
+    name: /^.*[-_]/.exec(parent.name)?.[0] ?? '',
+    metadata: Object.fromEntries(Object.entries(parent.metadata ?? {}).filter(([key]) => !ORIGIN.test(key))),
+    schedule: '',
+    parent_job: parent.name,
+    tags: parent.executor === 'external' ? await oneNode(signal) : parent.tags,
+    executor_config: { ...BLANK.executor_config, ...(parent.executor === 'shell' && pick(parent.executor_config, ['su', 'cwd', 'env_file'])) },
+  };
+}
