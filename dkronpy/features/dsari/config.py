@@ -294,10 +294,12 @@ def _not_an_object(key: str) -> str:
 
 
 def _read_job(name: str, section: _Section, job_group: str) -> DsariJob:
+    extra = section.entries("dkron")
+    is_script = "script" in extra and section.value("command", None) is None
     return DsariJob(
         name=name,
         file=section.file,
-        command=section.command("command"),
+        command="" if is_script else section.command("command"),
         append_run=section.flag("command_append_run"),
         schedule=section.text("schedule"),
         timezone=section.text("schedule_timezone"),
@@ -309,7 +311,7 @@ def _read_job(name: str, section: _Section, job_group: str) -> DsariJob:
         job_group=job_group,
         jenkins=section.flag("jenkins_environment"),
         reported=section.flag("render_reports", default=True),
-        extra=section.entries("dkron"),
+        extra=extra,
     )
 
 

@@ -305,7 +305,7 @@ async def test_a_cluster_that_gives_way_takes_no_more_changes(regions: Regions) 
     assert isinstance(answer, SyncResponse)
     assert (answer.stance.schedules, answer.stopped) == (False, False)
     assert ("paused", "scheduling") in [(act.action, act.kind) for act in records(regions.east, "activity").values()]
-    posted = "/v1/jobs", "/v1/jobs/a/run", "/v1/unpause", "/v1/silences", "/take/a/link"
+    posted = "/v1/jobs", "/v1/trials", "/v1/jobs/a/run", "/v1/unpause", "/v1/silences", "/take/a/link"
     for method, path in (("DELETE", "/v1/jobs/a"), *(("POST", path) for path in posted)):
         async with regions.api.request(method, path, json=job("b")) as response:
             assert (response.status, "http://west.example" in await response.text()) == (409, True)

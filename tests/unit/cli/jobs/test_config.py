@@ -39,6 +39,11 @@ def test_check(dkron: Dkron, directory: Path, monkeypatch: pytest.MonkeyPatch) -
     assert "dsari.json: jobs.a.command: is missing" in told.err
 
 
+def test_a_job_may_have_a_script_instead_of_a_command(dkron: Dkron, tmp_path: Path) -> None:
+    (tmp_path / "dsari.yaml").write_text("jobs: {a: {dkron: {script: date}}}")
+    assert dkron("config", "check", str(tmp_path), "--strict").code == 0
+
+
 def test_dump(dkron: Dkron, directory: Path) -> None:
     jobs = json.loads(dkron("config", "dump", str(directory), "--format", "json").out)
     assert [job["name"] for job in jobs] == ["nightly-report", "long"]
