@@ -88,6 +88,8 @@ def check_access(request: web.Request, permission: Permission, mirror: Mirror) -
         raise forbidden(permission)
     if job is None and permission is Permission.EDIT:  # the handler checks the job that it creates
         return
+    if job is None and permission is Permission.RUN and "execution" in request.match_info:
+        return  # a kill, whose handler checks the last definition of the deleted job
     if not access.allows(Permission.VIEW, name, job):
         if request.method == "PUT" and permission is Permission.EDIT:
             return  # the handler answers as for a new job that the caller may not create

@@ -19,6 +19,7 @@ from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.jobs.schedules import describe_fire
 from dkronpy.cli.jobs.scripts import embed_script, find_local_file
 from dkronpy.cli.jobs.shadows import require_shadow_support
+from dkronpy.cli.runs.unfinished import note_disabled_by_changes
 from dkronpy.client import NotFound, Refused, Unavailable
 
 if TYPE_CHECKING:
@@ -86,6 +87,7 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     finally:
         if results:
             print_changes(context, [row for row in results if row["action"] != "failed"], detailed=False)
+            note_disabled_by_changes(context, results)
     if failed := [row for row in results if row["action"] == "failed"]:
         hint = f"{len(failed)} jobs were not written: apply again"
         raise CommandError(failed[0]["problem"], ExitCode.UNREACHABLE, (hint,))

@@ -128,6 +128,7 @@ def _describe_schedule(job: Job) -> Iterator[Detail]:
     depends_on = job.get("depends_on") or {}
     window = f" within {depends_on['window']}" if depends_on.get("window") and depends_on["require"] == "all" else ""
     yield Detail("Runs after", describe_parents(job).removeprefix("after ") + window)
+    yield Detail("Parents' runs", "the newest" if depends_on.get("match") == "newest" else "")
 
 
 def _describe_run_policies(job: Job) -> Iterator[Detail]:

@@ -13,6 +13,7 @@ from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.jobs.apply import InvalidJobError, check_job, format_diff, print_changes
 from dkronpy.cli.jobs.scripts import embed_script, read_script
+from dkronpy.cli.runs.unfinished import note_disabled_by_changes
 from dkronpy.client import Conflict, Job, NotFound
 
 if TYPE_CHECKING:
@@ -70,6 +71,7 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
                 remarks = tuple(_describe_conflict(before, job, context.client.changes(name), clashes))
             else:
                 print_changes(context, [change], detailed=True)
+                note_disabled_by_changes(context, [change])
                 return
         if draft.has_changes:
             raise CommandError(f"job {name} was not changed")

@@ -8,6 +8,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode
 from tests.support.agents.signed_in import SignedIn
@@ -57,6 +58,10 @@ async def test_roles_apply_to_a_trial_as_to_the_saved_job(signed_in: SignedIn) -
     path = f"/v1/jobs/{trial['job_name']}/runs/{trial['run_id']}"
     assert (await (await ann.get(path)).json())["state"] == "waiting"
     await problem(await bob.get(path), 404)
+    execution = Execution(trial["job_name"], trial["group"], 1, "node1", ExecutionState.RUNNING)
+    await signed_in.node.fly(execution)
+    kill = f"/v1/jobs/{trial['job_name']}/executions/{execution.id}/kill"
+    assert [(await person.post(kill)).status for person in (bob, ann)] == [404, 200]
     (event,) = (each.value for each in signed_in.node.mirror.audit_events.values() if each.value.action == "ran")
     values = {change.field: change.new for change in event.changes}
     assert (event.by, values["executor_config.script"], values["executor_config.env.A"]) == ("ann", "whoami", "***")

@@ -43,6 +43,7 @@ OTHER_VALUES = {
     "retry.on": "any",
     "dependent_jobs": ["report"],
     "depends_on.parents": [{"job": "other", "on": "success"}],
+    "depends_on.match": "newest",
     "depends_on.require": "any",
     "depends_on.window": "7m",
     "processors": {"log": {}},

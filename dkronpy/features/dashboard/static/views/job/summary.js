@@ -27,7 +27,7 @@ export function JobSummary({ job, beat, allows }) {
       <div class="stack">
         <${Notes} job=${job} />
         <${Card} title="Summary"><${JobFacts} job=${job} /><//>
-        ${scriptOf(job) && html`<${Card} title="Script"><pre class="script-text" tabindex="0">${scriptOf(job)}</pre><//>`}
+        ${scriptOf(job) && html`<${ScriptCard} text=${scriptOf(job).trimEnd()} />`}
       </div>
       <div class="stack">
         <${JobWaiting} job=${job} beat=${beat} allows=${allows} />
@@ -41,6 +41,11 @@ export function JobSummary({ job, beat, allows }) {
     ${job.executor === 'external' && allows('edit') && html`<${JobReporting} job=${job} />`}
     <${JobHistory} job=${job} beat=${beat} />
   </div>`;
+}
+
+function ScriptCard({ text }) {
+  const lines = text.split('\n').length;
+  return html`<${Card} title="Script" aside=${lines > 1 && `${lines} lines`}><pre class="script-text" tabindex="0">${text}</pre><//>`;
 }
 
 const OVERLAPS = {
