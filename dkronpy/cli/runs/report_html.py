@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 from dkronpy.cli.base.terminal import format_seconds, format_time
 from dkronpy.cli.jobs.details import describe_idle_state, describe_script
-from dkronpy.cli.runs.executions import describe_cause
+from dkronpy.cli.runs.executions import describe_cause, format_past_time, name_trigger
 from dkronpy.cli.runs.stats import ENDED_STATES, compute_stats, measure_seconds
 from dkronpy.client import Day, Execution, Job
 from dkronpy.core.values.units import format_approximate_duration
@@ -134,7 +134,7 @@ def render_run_page(site: ReportSite, run: Execution, output: str, omission_note
         ("Exit code", "" if run["exit_code"] is None else str(run["exit_code"])),
         ("Error", escape(run["error"])),
         ("Node", escape(run["node_name"])),
-        ("Trigger", escape(" ".join(filter(None, (run["trigger"], run.get("trigger_description")))))),
+        ("Trigger", escape(" ".join(filter(None, (_describe_trigger(run), run.get("trigger_description")))))),
         ("Due", format_time(run["fire_time"])),
         ("Started", format_time(run["started_at"])),
         ("Finished", format_time(run["finished_at"])),
@@ -189,6 +189,10 @@ def _render_svg(width: int, height: int, body: str, label: str) -> str:
     return f'<svg {size} role="img" aria-label="{escape(label)}">{body}</svg>'
 
 
+def _describe_trigger(run: Execution) -> str:
+    return " for ".join(filter(None, (name_trigger(run), format_past_time(run))))
+
+
 def _render_runs(site: ReportSite, runs: Iterable[Execution], root: str, *, job: bool = False) -> str:
     headers = (*(("Job",) if job else ()), "Due", "State", "Exit code", "Took", "Node", "Trigger", "Cause")
     rows = [
@@ -199,7 +203,7 @@ def _render_runs(site: ReportSite, runs: Iterable[Execution], root: str, *, job:
             "" if run["exit_code"] is None else str(run["exit_code"]),
             format_seconds(measure_seconds(run)),
             escape(run["node_name"]),
-            escape(run["trigger"]),
+            escape(_describe_trigger(run)),
             escape(describe_cause(run)),
         )
         for run in runs
