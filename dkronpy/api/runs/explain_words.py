@@ -132,8 +132,11 @@ def _describe_trigger(execution: Execution, show: TimeFormatter) -> str:
     origin = execution.origin
     if execution.reported:
         return "its host reported that "
+    if origin is not None and origin.rerun_of:
+        return f"{user_name(origin.by)} ran it again for {show(execution.scheduled_time)}, and "
     if origin is not None and origin.parents:
-        return f"it ran after {_describe_parents(origin.parents, show)}, and "
+        past = f" for {show(execution.scheduled_time)}" if execution.is_for_past else ""
+        return f"it ran{past} after {_describe_parents(origin.parents, show)}, and "
     words = _TRIGGER_WORDS[execution.trigger].format(by=user_name(origin.by if origin is not None else ""))
     if execution.trigger is Trigger.BACKFILL:
         words += f" on {show(execution.group)}"

@@ -16,6 +16,7 @@ from dkronpy.core.model.outage import DurationTrend, OutageKind
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import advice_for_reason, explain_failure
 from dkronpy.core.planner.missing_nodes import join_names_with_verb
+from dkronpy.core.reruns import rerun_command
 from dkronpy.core.schedule.wording import TimeFormatter, format_span, job_time_formatter
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, parse_duration
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
@@ -41,12 +42,15 @@ def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Ite
         advice=" ".join(filter(None, _advise(facts, job, execution))),
         links=tuple(_build_links(facts, job, execution)),
     )
+    is_open = not subject.ended or (execution is not None and job.has_failed_for_past)
     # Without the dashboard's address there are no links, so the message shows commands instead.
-    if not facts.public_url and job.job is not None and not subject.ended and subject.trend is None:
+    if not facts.public_url and job.job is not None and is_open and subject.trend is None:
         rows: list[LabelAndValue] = []
         if blocker := _blocking_job(job):
             rows.append(("To see why", f"dkron job explain {blocker}"))
-        if _can_rerun_help(job, execution):
+        if _can_rerun_help(job, execution) and execution is not None:
+            rows.append(("To run it again", rerun_command(execution)))
+        elif _can_rerun_help(job, execution):
             rows.append(("To run it now", f"dkron job run {subject.name}"))
         if job.can_be_acknowledged:
             rows += mute_commands(subject.name)
@@ -132,6 +136,8 @@ def _execution_rows(job: SubjectFacts, execution: Execution, format_time: TimeFo
     by = f" by {user_name(execution.origin.by)}" if execution.origin is not None and execution.origin.by else ""
     late = execution.started - execution.fire if execution.started and execution.fire else 0
     delay = f", started {format_span(late)} late" if late >= SECOND else ""
+    if execution.scheduled_time != execution.fire:
+        yield "Ran again for" if execution.rerun_of else "Scheduled for", format_time(execution.scheduled_time)
     label = "Due" if execution.trigger in FIRE_TRIGGERS else "Triggered"
     yield label, format_time(execution.fire or execution.group) + by + delay
     if execution.started and execution.finished and execution.state is not ExecutionState.LOST:
@@ -166,7 +172,7 @@ def _describe_changes(facts: MessageFacts, job: SubjectFacts, execution: Executi
 
 NOTHING_TO_DO_ADVICE: Final = "You don't have to do anything."
 NOT_REPEATED_ADVICE: Final = (
-    "Runs that failed or were missed are not repeated: if their work is missing, start new ones."
+    "Runs that failed or were missed are not repeated: if their work is missing, run them again."
 )
 _MAX_FORECAST_DAYS: Final = 365
 
@@ -196,8 +202,11 @@ def _advise(facts: MessageFacts, job: SubjectFacts, execution: Execution | None)
 def recovery_advice(facts: MessageFacts, jobs: Iterable[SubjectFacts]) -> str:
     """Return what is left to do about jobs that work again."""
     sentences = [NOTHING_TO_DO_ADVICE] if facts.is_all_clear else []
-    if any(job.outage.problem in (OutageKind.FAILED, OutageKind.MISSED) for job in jobs):
+    outages = [job.outage for job in jobs if job.outage.problem in (OutageKind.FAILED, OutageKind.MISSED)]
+    if any(not outage.mended_for for outage in outages):
         sentences.append(NOT_REPEATED_ADVICE)
+    elif any(outage.count > 1 for outage in outages):
+        return "If the work of other runs is missing too, run those again."
     return " ".join(sentences)
 
 
@@ -223,7 +232,7 @@ def _suggest_fix(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
         case JobCondition.REPLACED:
             yield "Check whether it hangs. If it needs that long, run it less often, or change its concurrency."
         case JobCondition.MISSED if execution is not None and execution.reason == Reason.PAUSED:
-            yield "The end of the pause does not bring this run back: if its work is needed, run the job."
+            yield "The end of the pause does not bring this run back: if its work is needed, run it again."
         case JobCondition.RUNNING:
             yield "Check whether it still makes progress, and kill it if it hangs."
             yield "If it needs that long, raise expected in its definition."
@@ -302,7 +311,9 @@ def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
         yield MessageLink(f"Open {blocker}", _dashboard_url(facts, blocker))
     if job.acknowledge_url:
         yield MessageLink("Acknowledge", job.acknowledge_url)
-    if _can_rerun_help(job, execution):
+    if _can_rerun_help(job, execution) and execution is not None and execution.count == 1:
+        yield MessageLink("Run it again", f"{page}?dialog=rerun&run={execution.group}")
+    elif _can_rerun_help(job, execution):
         yield MessageLink("Run it now", f"{page}?dialog=run")
     if job.can_be_acknowledged:
         yield MessageLink("Silence", f"{page}?dialog=silence")
@@ -319,8 +330,10 @@ def _blocking_job(job: SubjectFacts) -> str:
 
 
 def _can_rerun_help(job: SubjectFacts, execution: Execution | None) -> bool:
-    """Return false if the job is started outside the cluster, is only slow, or waits for another run or job."""
+    """Return false if the job is started elsewhere, is only slow, waits for another run or job, or has run again."""
     if job.job is None or job.job.is_external or job.subject.trend is not None or _blocking_job(job):
+        return False
+    if job.outage.mended_for:
         return False
     is_behind_other_run = execution is not None and execution.reason in (Reason.OVERLAP, Reason.QUEUE_FULL)
     return execution is None or (execution.state.is_final and not is_behind_other_run)

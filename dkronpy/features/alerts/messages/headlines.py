@@ -12,7 +12,7 @@ from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.outage import Flapping, NotificationReason, OutageKind
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.model.runs.explanation import FAILURE_VERBS, explain_failure, explain_reason
-from dkronpy.core.schedule.wording import format_since, format_span
+from dkronpy.core.schedule.wording import format_since, format_span, job_time_formatter
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
 from dkronpy.features.alerts.messages.message import pluralize
@@ -209,15 +209,21 @@ def _describe_recovery(facts: MessageFacts, job: SubjectFacts, problem: Headline
     if job.subject.flapping is not None:
         since = format_since(job.job, facts.now, job.subject.ended)
         return Headline(JobCondition.STABLE, f"has stayed well since {since}")
+    format_time = job_time_formatter(job.job, facts.now)
+    mended = f"it has run for {format_time(outage.mended_for)}" if outage.mended_for else ""
     if outage.blocked_by:
-        return problem._replace(condition=JobCondition.UNBLOCKED, verb=JobCondition.UNBLOCKED.singular)
+        return Headline(JobCondition.UNBLOCKED, JobCondition.UNBLOCKED.singular, reason=mended or problem.reason)
     slow = problem.condition in (JobCondition.LATE, JobCondition.LONG) and job.run and not job.failed_executions
     if not facts.was_outage_notified(job):
         again = ", but succeeded" if slow else ", but works again"
+        if job.has_failed_for_past:
+            again = f" for {format_time(job.run[0].scheduled_time)}, but its newest run has succeeded"
+        elif mended:
+            again += f" ({mended})"
         return problem._replace(condition=JobCondition.RECOVERED, where=problem.where + again)
     if slow:
         return Headline(JobCondition.RECOVERED, "has succeeded", f" after it {problem.verb}")
-    return Headline(JobCondition.RECOVERED, "works again", f" after {format_span(outage.ended - outage.since)}")
+    return Headline(JobCondition.RECOVERED, "works again", f" after {format_span(outage.ended - outage.since)}", mended)
 
 
 def _describe_still_broken(facts: MessageFacts, job: SubjectFacts, problem: Headline) -> Headline:

@@ -100,7 +100,7 @@ def _merge_outage(old: Outage, new: Outage) -> Outage:
     if _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
         first_run = old.group or new.group
         return replace(new, since=old.since, group=first_run, count=count, by_hand=by_hand, overdue=overdue)
-    continued = replace(old, count=count, overdue=overdue, ended=0, recovery_due=0)
+    continued = replace(old, count=count, overdue=overdue, ended=0, recovery_due=0, mended_for=0)
     newest = None if new.problem is old.problem else new.problem
     return replace(continued, last=new.last, noticed=new.noticed, where=new.where, cause=new.cause, newest=newest)
 
@@ -163,7 +163,9 @@ def _is_worse(outage: Outage, problem: OutageKind, node: str) -> bool:
     return _PROBLEM_SEVERITY[problem] > _PROBLEM_SEVERITY[outage.problem] or (is_own_failure and outage.node != "")
 
 
-def record_success(alerts: AlertState, state: JobState, job: str, *, by_hand: bool = False) -> JobState:
+def record_success(
+    alerts: AlertState, state: JobState, job: str, *, by_hand: bool = False, past_time: TimeNs = 0
+) -> JobState:
     old = state.outage
     pending = alerts.pending
     now = alerts.scheduler.now
@@ -178,7 +180,7 @@ def record_success(alerts: AlertState, state: JobState, job: str, *, by_hand: bo
     # If nobody knows of the outage yet, the message about it also says that it has ended.
     was_notified = old.due <= pending.last_batch_id and old.problem is not OutageKind.UNUSUAL
     recovery_due = pending.due_time(now) if was_notified else 0
-    outage = replace(old, ended=now, recovery_due=recovery_due, by_hand=old.by_hand or by_hand)
+    outage = replace(old, ended=now, recovery_due=recovery_due, by_hand=old.by_hand or by_hand, mended_for=past_time)
     if was_notified and _is_notification_overdue(alerts, job, state, outage):
         outage = replace(outage, due=pending.due_time(now), recovery_due=0, continues=old.continues or old.due)
     return replace(state, outage=outage)

@@ -148,7 +148,8 @@ def test_a_new_run_leads_to_its_output(dashboard: Dashboard) -> None:
     browser.click("button", "Run now")
     browser.shows("Run of queued", "begun", "Running")
     first = address(browser)
-    browser.click("button", "Run again")
+    dashboard.open("/jobs/queued")
+    browser.click("button", "Run now")
     browser.shows("Waiting for an earlier run", "Earlier run")
     assert address(browser) != first
     dashboard.open("/jobs?q=queued")

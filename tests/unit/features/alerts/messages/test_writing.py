@@ -57,7 +57,7 @@ async def test_a_failed_run() -> None:
         "\n"
         f"Details: {URL}/ui/#/jobs/backup/executions/{DUE}-2-db1\n"
         f"Acknowledge: {URL}/take/backup.{DUE - DAY}.ops\n"
-        f"Run it now: {URL}/ui/#/jobs/backup?dialog=run\n"
+        f"Run it again: {URL}/ui/#/jobs/backup?dialog=rerun&run={DUE}\n"
         f"Silence: {URL}/ui/#/jobs/backup?dialog=silence\n"
     )
 
@@ -139,7 +139,7 @@ async def test_a_job_that_runs_elsewhere() -> None:
     world.job("x", executor="external")
     said = await world.text(failed("x", problem=OutageKind.MISSED, since=DUE))
     assert said.startswith("x has not reported a run\n")
-    assert "Run it now" not in said
+    assert "Run it " not in said
 
 
 async def test_a_run_that_is_late_or_too_long() -> None:
@@ -157,7 +157,7 @@ async def test_a_run_that_is_late_or_too_long() -> None:
     said = await world.text(failed("x", problem=OutageKind.LONG, **about))
     assert said.startswith("x has been running too long on db1: 42m so far, 30m expected\n")
     assert "kill it if it hangs" in said
-    assert "Run it now" not in said
+    assert "Run it " not in said
 
 
 @pytest.mark.parametrize(
@@ -193,7 +193,8 @@ async def test_fires_that_are_skipped_while_a_run_hangs() -> None:
     for url in ("", URL):
         said = await world.text(failed("x", problem=OutageKind.MISSED, since=DUE, detail="a run hangs"), url=url)
         assert "earlier run hangs" in said
-        assert "un it now" not in said, "that run would be skipped, too"
+        assert "Run it " not in said
+        assert "To run it" not in said, "that run would be skipped, too"
 
 
 async def test_a_triggered_run() -> None:

@@ -34,6 +34,8 @@ export function ExecutionDetails({ run, job, changes, zone }) {
     ['Reason', run.trigger_description],
     ['Parents', run.parents?.length ? run.parents.map((parent) => html`<a key=${parent.job} href=${href(['jobs', parent.job, 'runs', parent.run_id])}>${parent.job}</a> `) : ''],
     ['Due', run.fire_time && html`${show(run.fire_time, 'full', zone)} <${Why} job=${name} at=${run.fire_time} zone=${zone} />`],
+    [run.rerun_of ? 'Repeats' : 'For', run.rerun_of ? html`<a href=${href(['jobs', name, 'runs', run.rerun_of])}>the run for ${show(run.scheduled_time, 'full', zone)}</a>`
+      : run.scheduled_time !== run.fire_time && show(run.scheduled_time, 'full', zone)],
     ['Stands for', run.count > 1 && `${run.count} scheduled runs, up to ${show(run.last_fire_time, 'full', zone)}`],
     ['Delay', waitsOf(run).join('; ')],
     ['Duration', run.started_at && elapsed(run)],

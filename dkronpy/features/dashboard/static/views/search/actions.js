@@ -11,7 +11,7 @@ import { openDialog } from '../../parts/dialog.js';
 import { endAfterAsking, turn } from '../../parts/job-actions.js';
 import { undrain } from '../../parts/node-actions.js';
 import { PauseDialog } from '../../parts/pause.js';
-import { runJob, startsHere } from '../../parts/run-job.js';
+import { RerunDialog, runJob, startsHere } from '../../parts/run-job.js';
 import { askToSave } from '../../parts/saved-views.js';
 import { take } from '../../parts/hand-over.js';
 import { askToSilence } from '../../parts/silence-dialog.js';
@@ -23,6 +23,7 @@ import { viewOf } from '../index.js';
 /** By the word that asks for it: the words that `also` do, the role that it needs, whether it `fits` the job, and the result. */
 const WITH_JOB = {
   run: { need: 'run', fits: startsHere, result: ({ name }) => ({ icon: 'play', harmful: true, act: () => runJob(name) }) },
+  rerun: { need: 'run', fits: (job) => startsHere(job) && job.status.endsWith('failed'), result: ({ name }) => ({ title: `Run ${name} again`, icon: 'play', harmful: true, act: () => openDialog(RerunDialog, { job: name }) }) },
   edit: { need: 'edit', result: ({ name }) => ({ icon: 'pencil', href: href(['edit', name]) }) },
   end: { need: 'run', fits: (job) => job.running > 0 && job.executor !== 'external', result: (job) => ({ icon: 'stop', harmful: true, act: () => endAfterAsking(job) }) },
   acknowledge: { also: ['ack', 'take'], need: 'run', fits: (job) => isTroubled(job) && !job.taken_by, result: ({ name }) => ({ icon: 'person', harmful: true, act: () => take(name) }) },
