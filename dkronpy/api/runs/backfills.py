@@ -228,7 +228,10 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         """Return the executions of fires in this time range. One record can stand for many skipped fires, so the
         preceding record is included if it reaches into the range."""
         in_range, _ = await self._executions.newest(ExecutionQuery(job=name, since=since, until=until))
-        executions = [execution for execution in in_range if execution.trigger in FIRE_TRIGGERS]
+        executions = [execution for execution in in_range if execution.trigger in FIRE_TRIGGERS or execution.rerun_of]
+        if until is not None:  # A rerun may have made up for a fire long after it.
+            later, _ = await self._executions.newest(ExecutionQuery(job=name, since=until + 1))
+            executions += [execution for execution in later if execution.rerun_of]
         older, _ = await self._executions.page(ExecutionQuery(job=name, until=since), limit=1)
         return executions + [execution for execution in older if execution.last > since]
 

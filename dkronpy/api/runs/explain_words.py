@@ -26,6 +26,7 @@ from dkronpy.core.values.units import SECOND, TimeNs, format_duration
 _MAX_NAMED_NODES: Final = 5
 _MIN_EXPLAINED_DELAY_NS: Final = 5 * SECOND
 _WAIT_WORDS: Final = {
+    Reason.PAUSED: "it waited for the end of a pause",
     Reason.OVERLAP: "it waited for an earlier run to end",
     Reason.GROUP_FULL: "it waited for a place in its concurrency group",
     Reason.NO_TARGET: "it waited for a node with the job's tags",
@@ -259,4 +260,4 @@ def describe_parent_progress(dependency: Dependency, met: Sequence[ParentRun], s
         return ""
     done = {run.job: run for run in reversed(met)}
     left = [name for name in dependency.names if name not in done]
-    return f"Done: {_describe_parents(done.values(), show) or 'none'}. Still waiting for {', '.join(left)}."
+    return f"Done: {_describe_parents(done.values(), show) or 'none'}. Still waiting for {', '.join(left) or 'runs that belong together'}."

@@ -99,9 +99,9 @@ def test_solved_errors_go(dashboard: Dashboard, make_agent: Callable[..., Agent]
 
     agent.kill()
     browser.find(".notice.bad")
-    browser.click(".nav a", "Settings")  # whose module has not been loaded
+    browser.click(".nav a", "Activity")  # whose module has not been loaded
     browser.find(".error-box", "can’t be reached")
     agent.start()
-    browser.shows("No concurrency groups yet.")
+    browser.shows("Group good")
     browser.open("about:blank")
     browser.complaints()  # while the server was stopped

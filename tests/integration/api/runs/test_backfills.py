@@ -9,7 +9,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.records import BackfillProgress, Cursor, Sweep
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import ChainContext, Execution, ExecutionState, Reason, Trigger, TriggerOrigin
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Delete, Put
@@ -74,6 +74,14 @@ async def test_each_policy_selects_its_fires(node: ApiNode, api: TestClient) -> 
     told = await ask(api, policy="all")
     assert told["fires"] == [at(number) for number in range(10) if number != 8]
     assert told["left_out"] == {"in_flight": 1}
+
+
+async def test_a_fire_that_a_rerun_has_mended_is_left_out(node: ApiNode, api: TestClient) -> None:
+    await ready(node, api)
+    await node.finish(ran(fire(4), ExecutionState.FAILED))
+    origin = TriggerOrigin(chain=ChainContext(fire(4), past_time=fire(4)), rerun_of=fire(4))
+    await node.finish(msgspec.structs.replace(ran(NOW), trigger=Trigger.MANUAL, origin=origin))
+    assert at(4) not in (await ask(api, policy="failed", to=at(4)))["fires"]
 
 
 async def test_the_states_of_a_backfill(node: ApiNode, api: TestClient) -> None:

@@ -100,6 +100,7 @@ const WAITING = {
   group_full: 'for its concurrency groups',
   no_target: 'for a node with the job’s tags',
   no_report: 'for its report',
+  paused: 'for the end of the pause',
 };
 
 /** What prevented, delays or ended an execution, in one line; '' if its state, its output and its exit code say it all. */
