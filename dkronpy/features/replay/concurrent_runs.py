@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay.recording import RecordedJob, RecordedRun
@@ -101,7 +101,16 @@ def _to_placeholder(run: RecordedRun, now: TimeNs, estimate: OverlapEstimate) ->
 def queued_placeholder(run: Execution) -> Execution:
     """Return a placeholder for a queued run. A replay always has a node, so the run can only wait for other runs."""
     return Execution(
-        run.job, run.group, 0, "", ExecutionState.QUEUED, Reason.OVERLAP, run.trigger, run.fire, run.decided
+        run.job,
+        run.group,
+        0,
+        "",
+        ExecutionState.QUEUED,
+        Reason.OVERLAP,
+        run.trigger,
+        run.fire,
+        run.decided,
+        origin=_past_origin(run),
     )
 
 
@@ -109,5 +118,17 @@ def running_placeholder(run: Execution) -> Execution:
     """Return an execution that keeps a run in flight."""
     node = SCENARIO_NODE
     return Execution(
-        run.job, run.group, 1, node, ExecutionState.RUNNING, spool=node, concurrency_group=run.concurrency_group
+        run.job,
+        run.group,
+        1,
+        node,
+        ExecutionState.RUNNING,
+        spool=node,
+        concurrency_group=run.concurrency_group,
+        origin=_past_origin(run),
     )
+
+
+def _past_origin(run: Execution) -> TriggerOrigin | None:
+    """Return what marks a run of a backfill or a rerun, which a job's concurrency treats differently."""
+    return TriggerOrigin(chain=run.chain) if run.is_for_past else None

@@ -36,7 +36,8 @@ class ChainChecker:
         }
 
     def first_steps(self) -> list[Key]:
-        return [key for key in self.runs if key[0] == self.jobs[0].name and key not in self.reruns]
+        started = sorted({key[:2] for node in self.world.nodes.values() for key in node.starts})
+        return [key for key in started if key[0] == self.jobs[0].name and key not in self.reruns]
 
     def check(self) -> None:
         for key in self.first_steps():

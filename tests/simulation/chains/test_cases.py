@@ -185,6 +185,19 @@ def test_only_a_rerun_of_the_newest_night_changes_the_status() -> None:
         assert chain.store.states["a"].status == status
 
 
+def test_a_rerun_joins_the_run_that_an_unrelated_parent_had_that_night() -> None:
+    chain = Chain(a="", b="", last="a b")
+    night = [chain.run("a"), chain.run("b"), chain.end("last", success=False)]
+    chain.now += 2 * DAY
+    today = chain.run("b")
+    rerun(chain, night[0], night=night)
+    a = chain.end("a")
+    assert chain.joined() == [[a, night[1]]]
+    chain.end("last")
+    state = chain.store.states["last"]
+    assert (state.status, [run.key for run in state.met]) == ("success", [today])
+
+
 def test_reruns_of_both_branches_meet() -> None:
     chain = Chain(**DIAMOND)
     night = [chain.run("root"), chain.end("a"), chain.end("b"), chain.end("last")]
@@ -239,6 +252,15 @@ def test_backfills_of_unrelated_parents_keep_in_step_and_leave_todays_run() -> N
         assert {run.scheduled_time for run in chain.history[*chain.end("last"), 1, "n1"].origin.parents} == {fire}
     a = chain.run("a")
     assert chain.joined() == [[a, today]]
+
+
+def test_a_step_is_judged_by_the_backfilled_time() -> None:
+    chain = Chain(a="", last="a")
+    chain.change("last", expires_at=PAST + SECOND)
+    chain.backfill("a", wanted(chain, 2))
+    chain.end("a")
+    chain.end("a")
+    assert [each.scheduled_time for each in chain.running("last")] == [PAST]
 
 
 def test_a_begun_day_is_finished_after_a_pause_and_a_cancellation() -> None:

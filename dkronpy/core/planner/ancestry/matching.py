@@ -1,7 +1,7 @@
 """Decides which runs of its parents start a job that needs all of them.
 
 Parents with a common ancestor are a family. A cycle has one run of each, all from the same run of that ancestor,
-however far apart they end. The cycles of different families, and so the runs of unrelated parents, are matched by time."""
+however far apart they end. The cycles of different families are matched by time."""
 
 from __future__ import annotations
 
@@ -47,6 +47,8 @@ def inherit_chain(cycles: Sequence[Cycle]) -> ChainContext:
     """Return the context of the run that these cycles start."""
     runs = [run for cycle in cycles for run in cycle.runs]
     chain = max((cycle.chain for cycle in cycles), key=lambda chain: (chain.rerun_at, chain.past_time, chain.time))
+    if not chain.backfill:  # A rerun of either family must arrive at the same time as the run that it repeats.
+        chain = replace(chain, time=max(cycle.chain.time for cycle in cycles))
     # Because of the sorting, the newest run of each job wins.
     ancestors = dict(sorted(item for run in runs for item in run.ancestry.items()))
     sides = sorted((side for run in runs for side in run.chain.side_runs), key=lambda side: side.key)
