@@ -78,6 +78,13 @@ class RunDirectories:
             return error.errno != errno.ENOENT
         return False
 
+    def remove_with_job(self, key: ExecutionKey) -> None:
+        """Delete the directories of a job's only execution and of the job. This is too slow for the event loop."""
+        if "/" in key[0]:  # No leader may delete anything outside `runs`.
+            return
+        for path in filter(os.path.exists, (self.execution_path(key), self.job_path(key[0]))):
+            _delete(path)
+
     def prune(self, job: str, in_use: Collection[str]) -> None:
         """Delete a job's directories, except for the newest and those `in_use`. This is too slow for the event loop."""
         try:

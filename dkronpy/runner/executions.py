@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.common_cause import find_common_cause
 from dkronpy.core.model.runs.execution import RECALLED_ERROR, ExecutionState
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.options.executors import HostedConfig, parse_executor_config
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
@@ -234,7 +235,7 @@ class ExecutionManager(ExecutionListener):
             unable=node_fault,
         )
         # The next runner can read return data from the run's directory again, but couldn't mask the secrets in it.
-        kept_data = data if output.mask is not None or any(result) else ""
+        kept_data = data if output.mask is not None or any(result) or is_trial(execution.key[0]) else ""
         execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=b"", data=kept_data))
         self._record(execution.finished)
         if has_files:
@@ -245,7 +246,9 @@ class ExecutionManager(ExecutionListener):
     def _close_directory(self, execution: LocalExecution) -> tuple[str, str]:
         """Return the job's return data and any problem with it. Remove the execution's directory if it is empty."""
         data_and_problem = read_return_data(self._directories.execution_path(execution.key))
-        if self._directories.remove_if_empty(execution.key):
+        if is_trial(execution.key[0]):  # No later run has its name, so none would prune it.
+            self._loop.run_in_executor(None, self._directories.remove_with_job, execution.key)
+        elif self._directories.remove_if_empty(execution.key):
             job = execution.key[0]
             keys = [*self._in_earlier_runners.values(), *(other.key for other in self._executions.values())]
             in_use = {self._directories.execution_path(key).name for key in keys if key[0] == job}

@@ -35,22 +35,21 @@ class RunFiles:
     def __init__(self, spool: Spool) -> None:
         self._root = f"{spool.path}/files"
         self._prefix = f"dkron-{spool.id}-"
-        self._has_root = False
 
     def create(
         self, dispatch: Dispatch, script: Script | None, account: UnixAccount | None, drives: Set[str]
     ) -> tuple[dict[str, str], str]:
         """Return the variables that name the files, and the path of the script. Network `drives` are avoided, because
         they may hang. Raises OSError."""
-        if not self._has_root:  # not in the constructor, because a runner must also start on a full disk
+        if not os.access(self._root, os.F_OK):  # not in the constructor: a runner must also start on a full disk
             os.makedirs(self._root, 0o700, exist_ok=True)
-            self._has_root = True
         name = spool_name(dispatch.key)
         if not (script or dispatch.parents or account):
             return {"RETURN_DATA_FILE": f"{self._root}/{name}"}, ""
         base = _find_temporary_directory(drives) if account else self._root
         # A script's path repeats from run to run, because uv keeps one environment for each path.
-        directory = _make_numbered_directory(f"{base}/{self._prefix}{dispatch.job[:40] if script else name}")
+        label = os.path.basename(dispatch.job)[:40] if script else name
+        directory = _make_numbered_directory(f"{base}/{self._prefix}{label}")
         try:
             os.symlink(directory, f"{self._root}/{name}")
         except OSError:

@@ -12,6 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.trial import trial_name
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support.waiting import eventually
 
@@ -138,3 +139,10 @@ async def test_env_file_is_read_as_the_jobs_user(agent: Agent) -> None:
 async def test_env_file_does_not_choose_the_directory(agent: Agent, tmp_path: Path) -> None:
     (tmp_path / "env").write_text(f"PWD={tmp_path}\n")
     assert b"/runs/job/" in (await agent.run("pwd", run_dir="true", env_file=str(tmp_path / "env"))).tail
+
+
+async def test_a_trial_leaves_no_directory(agent: Agent) -> None:
+    order = replace(agent.order(script="echo 1 > return_data.json", run_dir="true"), job=trial_name("job", "1"))
+    await agent.runner.start([order])
+    assert (await agent.end(order.key)).data == "1"
+    await eventually(lambda: not os.listdir(agent.spool.parent / "runs"))

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from dkronpy.core.values.fields import MAX_NAME_CHARS
-
 _MARK: Final = "~try-"
 """No job's name can contain this."""
 
 
 def trial_name(job: str, unique: str) -> str:
+    from dkronpy.core.values.fields import MAX_NAME_CHARS  # Imported late, because the runner must not load pydantic.
+
     suffix = _MARK + unique
     return job[: MAX_NAME_CHARS - len(suffix)] + suffix
 
