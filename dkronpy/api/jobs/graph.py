@@ -16,7 +16,7 @@ from dkronpy.api.base.schemas import CheckResult, ParentRunSchema, describe_pare
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.dependency import Dependency, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.runs.execution import ParentRun
 from dkronpy.core.planner.ancestry.kinship import Kinship
 from dkronpy.core.planner.chains import find_reachable
@@ -114,14 +114,6 @@ class GraphRoutes(ContextResource, tag="jobs"):
             shadow=job.shadow,
             blocked_by=sorted(filter(visibility.sees, find_blocking_ancestors(self._mirror, job))),
         )
-
-
-def pending_parent_runs(job: Job, state: JobState, now: TimeNs) -> list[ParentRun]:
-    """Return the parents' runs that met their condition within the window, while the job waits for other parents."""
-    dependency = job.dependency
-    if dependency is None or dependency.needs_only_one_parent:
-        return []
-    return [run for run in state.met if run.at >= now - dependency.window and run.job in dependency.names]
 
 
 def waiting_parent_runs(mirror: Mirror, job: Job, now: TimeNs) -> list[ParentRun]:

@@ -16,7 +16,7 @@ from dkronpy.api.base.describe import STRING
 from dkronpy.api.base.parameters import Deferred, ExistingJob
 from dkronpy.api.base.query import FalseByDefault, InQuery, QueryTime, integer
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.jobs.graph import pending_parent_runs
+from dkronpy.api.jobs.graph import waiting_parent_runs
 from dkronpy.api.jobs.placement import candidates_of
 from dkronpy.api.runs.executions import MAX_RUN_ID, RUN_NUMBER_SCHEMA
 from dkronpy.api.runs.explain_records import JobMoment, MomentReader, due_time, group_by_run
@@ -188,7 +188,7 @@ class _FireExplainer(ContextUser):
         words = explain_no_fire(job, known, moment.start, moment.end, self._present, self._show)
         if job.dependency is None or job.disabled:
             return VerdictText(FireVerdict.NO_FIRE, words)
-        met = pending_parent_runs(job, state_of(self._mirror, job.name), self._present)
+        met = waiting_parent_runs(self._mirror, job, self._present)
         return VerdictText(FireVerdict.NO_FIRE, words, describe_parent_progress(job.dependency, met, self._show))
 
     async def explain_repetition(self, moment: JobMoment) -> str:

@@ -21,7 +21,7 @@ from dkronpy.api.runs.chain_reader import ChainReader
 from dkronpy.api.runs.explain_records import MomentReader
 from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.job import Concurrency, Job
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, TriggerOrigin
@@ -113,7 +113,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
         side_runs = await self._read_side_runs(run, find_side_parents(job.name, job_of, self._mirror.dependents))
         record = build_rerun(run, choice.nodes, side_runs, job_of, now=self._now(), by=author_of(request))
         env = self._validate_env(request, job, run, record.env, spec)
-        return replace(record, asked=record.at, env=env, kept=choice.kept), [
+        return replace(record, env=env, kept=choice.kept), [
             *choice.warnings,
             *self._find_warnings(job, run),
         ]
@@ -191,11 +191,8 @@ class RerunRoutes(ContextResource, tag="jobs"):
             yield f"the run was lost on {join_names(lost)}, so it may have done its work"
         if run.first.reason == Reason.SHADOW:
             yield "the job was a shadow then, so its old scheduler may have done the work"
-        is_busy = any(not one.value.state.is_final for one in self._mirror.executions.get(job.name, {}).values())
-        if is_busy and job.concurrency is not Concurrency.ALLOW:
-            yield f"another run is in flight, so the job's concurrency applies: {job.concurrency}"
         if (pause := self._context.shown_pause) is not None and pause.is_active and job.name in self._mirror.dependents:
-            yield "scheduling is paused, so the steps after this one will be skipped"
+            yield "scheduling is paused, so the steps after this one wait until it is resumed"
 
     def _describe(
         self, request: Request, name: str, group: int | None, origin: TriggerOrigin, warnings: Iterable[str] = ()

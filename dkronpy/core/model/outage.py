@@ -189,7 +189,7 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     continues: TimeNs = 0
     """The `due` of an earlier outage whose end was never reported. Its recipients get no second message."""
     mended_for: TimeNs = 0
-    """If a run for a past time, such as a rerun, has ended the outage: the scheduled time of that run."""
+    """If a rerun, or a step after one, has ended the outage: the scheduled time of that run."""
 
     @property
     def concerns_job(self) -> bool:

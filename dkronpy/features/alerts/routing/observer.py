@@ -10,6 +10,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason
+from dkronpy.core.planner.chains import blocking_problem
 from dkronpy.core.planner.hooks import PlanObserver, RunEnding
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -68,21 +69,25 @@ class AlertObserver(PlanObserver):
         self, state: JobState, job: Job, run: Run, last: RunEnding | None, *, success: bool, newest: bool
     ) -> JobState:
         alerts = self.alerts
+        is_rerun = run.origin is not None and run.first.chain.rerun_at > 0
         if not success:
+            if is_rerun and not newest and outages.is_covered(state.outage, OutageKind.FAILED):
+                return state  # messages and the dashboard must keep pointing to the newer failure
             killed_by = None if last is None else last.killed_by
             cause = last.cause if last is not None and newest else ""
             after = outages.record_failed_run(alerts, state, job, run, killed_by=killed_by, cause=cause)
             return after if newest else outages.reconcile_older_run(alerts, job.name, state, after)
         if state.overlaps:
             state = replace(state, overlaps=0)
-        if not newest:
+        if not (_ends_outage(alerts.scheduler, state, run, newest=newest) if is_rerun else newest):
             return state
         if last is not None and last.result.success:
             anomaly = outages.describe_anomaly(job, last.previous_state, last.result)
             if anomaly and not outages.is_covered(state.outage, OutageKind.LATE):
                 problem = outages.RunProblem(OutageKind.UNUSUAL, run.group, run.ended_at, anomaly)
                 return outages.record_problem(alerts, state, job.name, problem)
-        return outages.record_success(alerts, state, job.name, by_hand=run.is_user_triggered)
+        past_time = run.first.scheduled_time if is_rerun else 0
+        return outages.record_success(alerts, state, job.name, by_hand=run.is_user_triggered, past_time=past_time)
 
     def plan(self, step: Step, now: TimeNs) -> None:
         record_overdue_runs(self.alerts, step, now)
@@ -92,6 +97,22 @@ class AlertObserver(PlanObserver):
         pending = self.alerts.pending
         outbox = self.alerts.outbox
         return now if outbox.deliveries or outbox.unwritten or pending.is_busy else pending.next_batch_time
+
+
+def _ends_outage(scheduler: SchedulerState, state: JobState, rerun: Run, *, newest: bool) -> bool:
+    """Return whether the success of a rerun, or of a step after one, shows that the job works. `newest` only compares
+    it with runs that have ended, but a newer one may be blocked, skipped or overdue."""
+    outage = state.outage
+    if outage is None or outage.ended:
+        return newest
+    if outage.group == outage.last == rerun.group:  # nothing was wrong, except that this run took too long
+        return True
+    if outage.blocked_by:
+        return newest and blocking_problem(scheduler.state(outage.blocked_by), include_slow=True) is None
+    # The scheduler still has the state from before this run's end.
+    is_about_later_run = scheduler.state(rerun.job).status_group < outage.last != rerun.group
+    has_failed = (outage.newest or outage.problem) is OutageKind.FAILED
+    return newest and (has_failed or not is_about_later_run or rerun.first.rerun_of in (0, outage.last))
 
 
 def _is_waiting_for_slot(scheduler: SchedulerState, job: Job, skipped: Execution) -> bool:

@@ -57,6 +57,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("chooseForUntagged", "POST", "/v1/untagged", {"run_on": "all"}, ("changed", "settings", "")),
     ("toggleJob", "POST", "/v1/jobs/a/toggle", None, ("disabled", "job", "a")),
     ("runJobShort", "POST", "/v1/jobs/a", None, ("ran", "run", "a")),
+    ("tryJob", "POST", "/v1/trials", {"name": "new", "script": "date"}, ("ran", "run", "new")),
     ("runJob", "POST", "/v1/jobs/a/run", {"at": "2030-01-01T00:00:00Z"}, ("ran", "run", "a")),
     ("cancelTrigger", "DELETE", "/v1/jobs/a/triggers/{run_id}", None, ("ended", "run", "a")),
     ("killExecution", "POST", "/v1/jobs/a/executions/{flying}/kill", None, ("ended", "run", "a")),

@@ -1,0 +1,27 @@
+"""What messages say about reruns."""
+
+from __future__ import annotations
+
+from dkronpy.core.model.runs.execution import ChainContext, Execution, ExecutionState, Trigger, TriggerOrigin
+from tests.support.features.notifying import DAY, DUE, NOW, World, failed
+
+
+async def test_a_recovery_names_the_time_that_was_made_up_for() -> None:
+    world = World()
+    world.job("x")
+    said = await world.text(failed("x", ended=NOW, recovery_due=NOW, mended_for=DUE - DAY, count=1))
+    assert "has run for Sat 19 Dec" in said.splitlines()[0]
+    assert "not repeated" not in said
+    assert "Run it " not in said
+
+
+async def test_a_failed_rerun_of_a_working_job_is_no_recovery() -> None:
+    world = World()
+    world.job("x")
+    origin = TriggerOrigin(chain=ChainContext(DUE - DAY, past_time=DUE - DAY), rerun_of=DUE - DAY)
+    rerun = Execution("x", DUE, 1, "db1", ExecutionState.FAILED, trigger=Trigger.MANUAL, fire=DUE, origin=origin)
+    await world.history.write([rerun], [])
+    said = await world.text(failed("x", ended=NOW), url="")
+    assert said.startswith("x failed on db1 for Sat 19 Dec")
+    assert "works again" not in said
+    assert f"dkron job rerun x {DUE}" in said
