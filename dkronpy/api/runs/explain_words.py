@@ -259,5 +259,5 @@ def describe_parent_progress(dependency: Dependency, met: Sequence[ParentRun], s
     if dependency.needs_only_one_parent:
         return ""
     done = {run.job: run for run in reversed(met)}
-    left = [name for name in dependency.names if name not in done]
-    return f"Done: {_describe_parents(done.values(), show) or 'none'}. Still waiting for {', '.join(left) or 'runs that belong together'}."
+    left = ", ".join(name for name in dependency.names if name not in done) or "runs that belong together"
+    return f"Done: {_describe_parents(done.values(), show) or 'none'}. Still waiting for {left}."

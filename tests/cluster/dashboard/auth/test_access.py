@@ -156,18 +156,18 @@ def test_buttons_and_pages_follow_the_roles(guarded: Guarded) -> None:
 
     guarded.sign_in(ann, "/jobs/team-a-report")
     browser.find("button", "Run now")
-    assert guarded.buttons() == {"Run now", "Run with options…", "Edit", "More"}
+    assert guarded.buttons() == {"Run now", "Run with options…", "Edit", "Add a step after this one", "More"}
     guarded.open("/groups")
     browser.find(".tabs a", "Secrets")
     assert browser.text_of(".tabs").split() == ["Groups", "Calendars", "Secrets"]
     guarded.open("/jobs/billing")
     browser.find("h1", "billing")
-    assert guarded.buttons() == {"Run now", "Run with options…", "More"}
+    assert guarded.buttons() == {"Run now", "Run with options…", "Add a step after this one", "More"}
     browser.click("summary", "More")
     assert browser.text_of(".menu-items").split() == ["Clone"]
     guarded.open("/jobs/backup")
     browser.find("h1", "backup")
-    assert guarded.buttons() == {"More"}
+    assert guarded.buttons() == {"Add a step after this one", "More"}
     guarded.open(f"/jobs/backup/runs/{run}")
     browser.shows("Your roles don’t show the output of this job.", "Succeeded")
     assert "600000066" not in browser.text()
