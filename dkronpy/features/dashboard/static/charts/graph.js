@@ -59,12 +59,12 @@ const cut = (text, most) => (text.length > most ? `${text.slice(0, most - 1)}…
 function Box({ job, place, current }) {
   const idle = job.disabled ? 'disabled' : job.shadow && 'shadow';
   const blocked = !job.running && !idle && job.blocked_by.length > 0;
-  const tone = job.running ? 'busy' : idle ? 'quiet' : blocked ? 'bad' : TONES[job.status] ?? 'quiet';
+  const tone = job.running ? 'busy' : idle ? 'quiet' : blocked ? 'warn' : TONES[job.status] ?? 'quiet';
   const told = job.running ? 'running' : idle || (blocked ? `waits for ${job.blocked_by.join(', ')}` : WORDS[job.status]);
   const met = job.parents.filter((parent) => parent.met.length).length;
   const waits = !blocked && job.require === 'all' && job.parents.length > 1 ? `, ${met} of ${job.parents.length} met` : '';
   return html`<a href=${href(['jobs', job.name])} aria-current=${current ? 'true' : undefined}>
-    <rect class="box ${current ? 'current' : ''}" x=${place.x} y=${place.y} width=${WIDTH} height=${HEIGHT} rx="8" />
+    <rect class="box ${current ? 'current' : ''} ${blocked ? 'blocked' : ''}" x=${place.x} y=${place.y} width=${WIDTH} height=${HEIGHT} rx="8" />
     <rect class="fill-${tone}" x=${place.x} y=${place.y + 8} width="4" height=${HEIGHT - 16} rx="2" />
     <text class="box-name" x=${place.x + 12} y=${place.y + 20}>${cut(job.name, 23)}</text><text class="box-state" x=${place.x + 12} y=${place.y + 36}>${cut(told + waits, 28)}</text>
     <title>${job.name}: ${told}${blocked && `, which ${job.blocked_by.length > 1 ? 'are' : 'is'} broken`}</title></a>`;

@@ -4,7 +4,7 @@ import { placed } from '../../charts/graph.js';
 
 /**
  * @typedef {import('./data.js').Step} Step
- * @typedef {{x: number, y: number}} Point
+ * @typedef {{x: number, y: number, isJoin?: boolean}} Point
  * @typedef {object} Layout
  * @property {'cards' | 'rows'} kind
  * @property {number} height
@@ -14,7 +14,7 @@ import { placed } from '../../charts/graph.js';
  */
 
 const CARD = { minWidth: 184, maxWidth: 320, height: 84, gapX: 40, gapY: 12, maxRows: 3 };
-const ROW = { height: 40, denseHeight: 28, denseFrom: 14, margin: 16, laneWidth: 16, maxLanesWidth: 96 };
+const ROW = { height: 40, denseHeight: 28, denseFrom: 14, margin: 16, laneWidth: 12, maxLanesWidth: 60 };
 
 /**
  * @param {Step[]} steps Each after its parents.
@@ -33,7 +33,7 @@ function asCards(steps, available) {
   const sizes = [];
   for (const { column, row } of places.values()) sizes[column] = row + 1;
   const rows = Math.max(...sizes);
-  const width = Math.min(Math.floor((available + CARD.gapX) / sizes.length) - CARD.gapX, CARD.maxWidth);
+  const width = Math.min((available + CARD.gapX) / sizes.length - CARD.gapX, CARD.maxWidth);
   const skipsColumn = steps.some((step) => new Set(Object.keys(step.parents).map((job) => places.get(job).column)).size > 1);
   if (width < CARD.minWidth || rows > CARD.maxRows || skipsColumn) return null;
   const pitch = CARD.height + CARD.gapY;
@@ -62,24 +62,42 @@ function asRows(steps) {
   return {
     kind: 'rows',
     height: steps.length * height,
-    points: lanes.map((lane, row) => ({ x: ROW.margin + lane * laneWidth, y: (row + 0.5) * height })),
+    points: lanes.map((lane, row) => ({ x: ROW.margin + lane * laneWidth, y: (row + 0.5) * height, isJoin: isJoin(steps[row]) })),
     styleAt: () => ({ height: `${height}px`, paddingLeft: `${2 * ROW.margin + lastLane * laneWidth}px` }),
-    pathBetween: (from, to) => `M${from.x} ${from.y}V${to.y - 12}q0 12 ${Math.sign(to.x - from.x) * laneWidth} 12H${to.x}`,
+    pathBetween(from, to) {
+      const bend = Math.sign(to.x - from.x) * laneWidth;
+      if (to.isJoin) return `M${from.x} ${from.y}H${to.x - bend}q${bend} 0 ${bend} 12V${to.y}`;
+      return `M${from.x} ${from.y}V${to.y - 12}q0 12 ${bend} 12H${to.x}`;
+    },
   };
 }
 
+/** @param {Step} step */
+const isJoin = (step) => Object.keys(step.parents).length > 1;
+
 /**
- * The lane of each step. A step keeps its lane down to its last dependent, which only continues in it if it is the only one.
+ * The lane of each step. Lines to a join share the join's lane, and all others share their parent's, so that
+ * twenty steps side by side need three lanes. An only child continues in its parent's lane.
  * @param {Step[]} steps
  */
 function lanesOf(steps) {
+  /** @type {Map<number, number>} */
+  const lanes = new Map();
   /** @type {number[]} The row from which each lane is free. */
   const freeFrom = [];
+  /** @param {number} row */
+  const freeLane = (row) => [...freeFrom, row].findIndex((first) => first <= row);
   return steps.map((step, row) => {
-    const free = freeFrom.findIndex((first) => first <= row);
-    const lane = free < 0 ? freeFrom.length : free;
+    const lane = lanes.get(row) ?? freeLane(row);
     const dependents = steps.flatMap((other, index) => (Object.hasOwn(other.parents, step.job_name) ? [index] : []));
-    freeFrom[lane] = dependents.length === 1 ? dependents[0] : Math.max(row, ...dependents) + 1;
+    const children = dependents.filter((index) => !isJoin(steps[index]));
+    freeFrom[lane] = Math.max(row, ...children) + 1;
+    if (children.length === 1) lanes.set(children[0], lane);
+    for (const join of dependents.filter((index) => isJoin(steps[index]) && !lanes.has(index))) {
+      const reserved = freeLane(row);
+      lanes.set(join, reserved);
+      freeFrom[reserved] = join + 1;
+    }
     return lane;
   });
 }

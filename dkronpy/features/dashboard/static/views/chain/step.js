@@ -57,7 +57,7 @@ function factsOf(step, execution) {
   const parents = Object.entries(step.parents).map(([parent, on]) => parent + CONDITIONS[on]);
   const place = parents.length ? `After ${parents.length > MAX_NAMED_PARENTS ? `${parents.length} steps` : parents.join(', ')}` : 'First step';
   if (!execution) return place;
-  const started = execution.started_at && `started ${timeOf(execution)} on ${execution.node_name}`;
+  const started = execution.started_at && `${timeOf(execution)} on ${execution.node_name}`;
   return [place, started, reasonOf(execution), exitOf(execution)].filter(Boolean).join(' · ');
 }
 
