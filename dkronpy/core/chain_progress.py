@@ -71,10 +71,6 @@ class StepRun(msgspec.Struct, frozen=True):
         return self.job, self.group
 
     @property
-    def parent_keys(self) -> frozenset[tuple[str, int]]:
-        return frozenset((parent.job, parent.group) for parent in self.origin.parents)
-
-    @property
     def ended_at(self) -> TimeNs:
         return max((execution.finished or self.group for execution in self.executions), default=self.group)
 
@@ -113,8 +109,9 @@ class ChainStep(msgspec.Struct, frozen=True):
 
 def chain_state(steps: Collection[ChainStep]) -> ChainState:
     states = {step.state for step in steps}
-    replaced = (run.state for step in steps for run in step.earlier_runs)
-    if StepState.RUNNING in states or any(state in _ACTIVE for state in replaced) or any(step.is_due for step in steps):
+    replaced = (run for step in steps for run in step.earlier_runs)
+    is_busy = any(run.state in _ACTIVE or run.untriggered for run in replaced) or any(step.is_due for step in steps)
+    if StepState.RUNNING in states or is_busy:
         return ChainState.RUNNING
     if StepState.WAITING_FOR_PARENT in states:
         return ChainState.WAITING
@@ -141,7 +138,7 @@ class ChainProgress:
     def includes(self, run: StepRun) -> bool:
         if self._first_groups.get(run.job) == (run.origin.rerun_of or run.group):
             return True
-        return any(key in self._counts for key in run.parent_keys)
+        return any(parent.key in self._counts for parent in run.origin.parents)
 
     def add_step(self, job: Job, candidates: Iterable[StepRun], met: Sequence[ParentRun] = ()) -> None:
         """Add a job with those of the `candidates` that belong to this chain. `met` is that of the job's state."""
@@ -169,11 +166,19 @@ class ChainProgress:
     def _pick_current(self, newest_first: Sequence[StepRun]) -> tuple[StepRun, ...]:
         """Return the runs that count. A rerun has the parents of the run that it repeats, and replaces that run unless
         it was skipped."""
+
+        def family(run: StepRun) -> frozenset[tuple[str, int]]:
+            # A parent outside this chain may have run again, too. Its rerun has the same scheduled time.
+            return frozenset(
+                parent.key if parent.key in self._counts else (parent.job, parent.scheduled_time or parent.group)
+                for parent in run.origin.parents
+            )
+
         current: dict[frozenset[tuple[str, int]], StepRun] = {}
         for run in sorted(newest_first, key=lambda run: run.state is StepState.SKIPPED):
-            if all(self._counts.get(key, True) for key in run.parent_keys):
-                current.setdefault(run.parent_keys, run)
-        return tuple(run for run in newest_first if current.get(run.parent_keys) is run)
+            if all(self._counts.get(parent.key, True) for parent in run.origin.parents):
+                current.setdefault(family(run), run)
+        return tuple(run for run in newest_first if current.get(family(run)) is run)
 
     def _check_parents(self, dependency: Dependency) -> tuple[StepState, Iterable[str]]:
         """Return the state that a step has because of the steps before it, and its causes. SUCCESS lets it run."""
@@ -206,7 +211,7 @@ class ChainProgress:
         if job.created > (max(ends) if dependency.needs_only_one_parent else min(ends)):
             return StepState.ADDED_LATER, ()
         outside = () if dependency.needs_only_one_parent else {*dependency.names} - self.steps.keys()
-        unpaired = [run.at for run in met if self._counts.get((run.job, run.group))]
+        unpaired = [run.at for run in met if self._counts.get(run.key)]
         if unpaired and outside:
             is_too_late = self._now > min(unpaired) + dependency.window
             missing = outside - {run.job for run in met} or outside

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
@@ -11,7 +12,7 @@ from dkronpy.cli.base.output import Column, Listing, state_style
 from dkronpy.cli.base.terminal import format_elapsed
 from dkronpy.cli.runs.executions import describe_cause
 from dkronpy.cli.runs.logs import InterleavedPrinter, filter_started, poll
-from dkronpy.client import NotFound
+from dkronpy.client import NotFound, Refused
 
 if TYPE_CHECKING:
     from dkronpy.client import Chain, ChainStep
@@ -43,7 +44,7 @@ def await_chain(context: CommandContext, job: str, group: int, *, follow: bool) 
         context.warn("steps may be missing, because there are too many runs to search")
     if chain["state"] == "success":
         return ExitCode.OK
-    context.warn("the chain failed" if chain["state"] == "failed" else "the chain is incomplete: not every step ran")
+    context.warn("the chain failed" if chain["state"] == "failed" else "the chain is incomplete")
     for row in rows:
         if row["state"] == "failed":
             context.note(f"  Run again from there: dkron job rerun {row['job_name']} {row['run_id']} --follow --chain")
@@ -51,14 +52,24 @@ def await_chain(context: CommandContext, job: str, group: int, *, follow: bool) 
 
 
 def _poll_to_end(context: CommandContext, job: str, group: int, *, follow: bool) -> Chain:
-    printer = InterleavedPrinter(context)
+    printers = defaultdict[str, InterleavedPrinter](lambda: InterleavedPrinter(context))
+    unreadable = set[str]()
     printed_waits = set[str]()
+
+    def print_output(name: str, step: ChainStep) -> None:
+        try:
+            printers[name].show(filter_started(execution for run in step["runs"] for execution in run["executions"]))
+        except Refused as error:
+            if error.status != 403:
+                raise
+            context.warn(f"your roles don't show the output of {name}")
+            unreadable.add(name)
 
     def fetch() -> Chain:
         chain = context.client.chain(job, group)
-        if follow:
-            runs = (run for step in _steps_from(chain, job) for run in step["runs"])
-            printer.show(filter_started(execution for run in runs for execution in run["executions"]))
+        for step in _steps_from(chain, job):
+            if follow and step["job_name"] not in unreadable:
+                print_output(step["job_name"], step)
         for wait in sorted({*_describe_waits(chain)} - printed_waits):
             context.warn(wait)
             printed_waits.add(wait)

@@ -45,6 +45,8 @@ def test_no_server_says_too_early_that_a_chain_has_ended(cluster: Cluster) -> No
         for _ in range(3):
             run = cluster.any().call("POST", "/v1/jobs/a/run")["run"]["run_id"]
             assert [*pool.map(first_result, cluster.servers, [run] * 3)] == [["success"] * 5] * 3
+            run = cluster.any().call("POST", f"/v1/jobs/a/runs/{run}/rerun")["run"]["run_id"]
+            assert [*pool.map(first_result, cluster.servers, [run] * 3)] == [["success"] * 5] * 3
 
 
 def test_the_command_follows_a_chain_and_its_rerun(cluster: Cluster) -> None:
@@ -52,7 +54,9 @@ def test_the_command_follows_a_chain_and_its_rerun(cluster: Cluster) -> None:
     define(server, "extract", "echo one")
     define(server, "clean", "exit 3", "extract")
     define(server, "load", "echo three", "clean")
-    steps = json.loads(server.dkron("job", "run", "extract", "--wait", "--chain", "--format", "json", code=5))
+    printed = server.dkron("job", "run", "extract", "--wait", "--chain", "--format", "json", code=5)
+    steps, end = json.JSONDecoder().raw_decode(printed)
+    assert f"dkron job rerun clean {steps[1]['run_id']}" in printed[end:]
     assert [step["state"] for step in steps] == ["success", "failed", "blocked"]
     assert "exit code 3" in steps[1]["cause"]
     define(server, "clean", "echo two", "extract")

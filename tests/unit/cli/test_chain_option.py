@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.outside.fake_api import FakeServer, make_execution, make_job
+from tests.support.outside.fake_api import FakeServer, make_execution, make_job, problem
 from tests.unit.cli.conftest import Dkron
 from tests.unit.cli.test_following import run_server, writes
 
@@ -36,3 +36,15 @@ def test_a_wait_for_another_job_is_explained_once(dkron: Dkron, server: FakeServ
     result = dkron("job", "run", "a", "--follow", "--chain")
     assert (result.code, result.out, result.err.count("needs c")) == (5, "", 1)
     assert "none came" in result.err
+
+
+def test_hidden_output_does_not_change_the_result(dkron: Dkron, server: FakeServer) -> None:
+    runs = [{"state": "success", "executions": [make_execution("b", 6)]}]
+    step = {"job_name": "b", "parents": {"a": "success"}, "state": "success", "detail": "", "runs": runs}
+    run_server(server, [])
+    server.on(
+        "GET", "/v1/jobs/a/runs/5/chain", {"state": "success", "ended": True, "steps": [step], "truncated": False}
+    )
+    server.on("GET", "/v1/jobs/b/executions/6-1-n1/output", problem(403, "no"))
+    result = dkron("job", "run", "a", "--follow", "--chain")
+    assert (result.code, "output of b" in result.err) == (0, True)

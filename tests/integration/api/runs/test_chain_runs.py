@@ -188,3 +188,13 @@ async def test_hidden_steps_stay_hidden(chains: Chains, signed_in: SignedIn) -> 
     assert {step["job_name"]: step["state"] for step in chain["steps"]} == {"my-a": "success", "my-b": "blocked"}
     assert "secret" not in str(chain)
     await problem(await ann.get(f"/v1/jobs/secret/runs/{hidden.group}/chain"), 404)
+
+
+async def test_a_rerun_of_an_unrelated_parent_replaces_the_join(chains: Chains) -> None:
+    await chains.define(a=None, other=None, b=["a", "other"])
+    first = await chains.ran("a")
+    for state in ("failed", "success"):
+        other = ParentRun("other", chains.make("other").group, scheduled_time=NOW)
+        origin = TriggerOrigin(parents=(*refer(first), other))
+        await chains.node.finish(replace(chains.make("b", state=state), origin=origin))
+        assert await chains.states(first) == f"{state}: a=success b={state}"

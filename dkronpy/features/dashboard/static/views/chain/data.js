@@ -7,7 +7,8 @@ import { counted } from '../../core/words.js';
 import { BLOCKED, STATES } from '../../parts/state.js';
 
 /**
- * @typedef {{id: string, job_name: string, run_id: string, attempt: number, node_name: string, state: string, chain_time: string | null, last_line: string}} Execution
+ * @typedef {{id: string, job_name: string, run_id: string, attempt: number, node_name: string, state: string, chain_time: string | null, last_line: string,
+ *   started_at: string | null, fire_time: string | null, external_id: string}} Execution
  * @typedef {{run_id: string, state: string, started_at: string | null, finished_at: string | null, executions: Execution[]}} Run
  * @typedef {{job_name: string, parents: Record<string, string>, state: string, detail: string, blocked_by: string[], waiting_for: string[], runs: Run[], earlier_runs: Run[]}} Step
  * @typedef {{state: string, ended: boolean, truncated: boolean, steps: Step[]}} Chain

@@ -11,11 +11,12 @@ import { runAgain } from '../../parts/run-job.js';
 import { runHref } from '../../parts/runs.js';
 import { exitOf, reasonOf, Shown, State, wordOf } from '../../parts/state.js';
 import { NO_OUTPUT } from '../run/details.js';
+import { EndButton } from '../run/execution.js';
 import { detailOf, lookOf, mainExecution, mainRun } from './data.js';
 
 /**
  * @typedef {import('./data.js').Step} Step
- * @typedef {import('./data.js').Execution & {started_at?: string, fire_time?: string}} Execution
+ * @typedef {import('./data.js').Execution} Execution
  */
 
 /** @type {Record<string, string>} */
@@ -32,10 +33,15 @@ export function ChosenStep({ step, steps, onChange }) {
   return html`<div id="chosen-step" class="stack" role="tabpanel" aria-label=${name}>
     <header>
       <div>
-        <div class="row"><h2><a href=${href(['jobs', name])}>${name}</a></h2>${execution ? html`<${State} run=${execution} />` : html`<${Shown} ...${lookOf(step)} />`}</div>
-        <p class="muted small">${factsOf(step, execution)}${execution && html` · <a href=${runHref(execution)}>Details</a>`}</p>
+        <div class="row">
+          <h2><a href=${href(['jobs', name])}>${name}</a></h2>
+          ${execution ? html`<${State} run=${execution} />` : html`<${Shown} ...${lookOf(step)} />`}
+          ${execution && html`<a class="small" href=${runHref(execution)}>Details</a>`}
+        </div>
+        <p class="muted small">${factsOf(step, execution)}</p>
       </div>
       <div class="row">
+        ${allows?.('run') && execution && !execution.external_id && html`<${EndButton} run=${execution} />`}
         <${RunAgain} step=${step} from="here" onChange=${onChange} />
         ${blockers.map((blocker) => html`<${RunAgain} key=${blocker.job_name} step=${blocker} from=${blocker.job_name} onChange=${onChange} />`)}
         ${allows?.('edit') && html`<a class="button" href=${href(['edit', name], { chain: execution?.run_id })}><${Icon} name="pencil" />Edit the job</a>`}

@@ -62,7 +62,8 @@ export function Execution({ job: name, run: runId, id }) {
   return html`
     <${Heading} title="${title}, ${dueOf(run, zone)}" crumbs=${crumbs}
         aside=${html`<div class="row"><${State} run=${run} retried=${run.attempt > 0 && run.attempt < data.executions[0].attempt} /><span class="muted">${told.filter(Boolean).join('; ')}</span></div>`}>
-      ${allows('run') && job && job.executor !== 'external' && html`<${Actions} run=${run} job=${name} again=${!job.shadow && !data.executions.some((one) => isOpen(one.state))} />`}
+      ${allows('run') && job && job.executor !== 'external' && html`<${EndButton} run=${run} />
+        ${!job.shadow && !data.executions.some((one) => isOpen(one.state)) && html`<button type="button" class="button" onClick=${() => runAgain(run)}><${Icon} name="play" />Run again</button>`}`}
     <//>
     ${(run.parents.length > 0 || job?.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
     ${job && isTroubled(job) && run.state !== 'success' && (!run.recovered || job.flapping) && html`<${TroubleCard} job=${job} />`}
@@ -86,13 +87,12 @@ function updated(executions, record) {
   return [...others, { ...known, ...record }].sort((a, b) => b.attempt - a.attempt || (a.node_name < b.node_name ? -1 : 1));
 }
 
-function Actions({ run, job, again }) {
+/** Ends an execution that is in progress. */
+export function EndButton({ run }) {
   const kill = async () => {
     const text = run.attempt ? 'Its processes get TERM, and KILL if they don’t exit.' : 'It is waiting, and will not run.';
     if (!(await confirm('End this execution', text, { action: 'End', danger: true }))) return;
-    await attempt(() => post(`${jobPath(job, 'executions', run.id)}/kill`, {}), 'Ending the execution.');
+    await attempt(() => post(`${jobPath(run.job_name, 'executions', run.id)}/kill`, {}), 'Ending the execution.');
   };
-  return html`
-    ${isOpen(run.state) && html`<button type="button" class="button danger" onClick=${kill}><${Icon} name="stop" />End</button>`}
-    ${again && html`<button type="button" class="button" onClick=${() => runAgain(run)}><${Icon} name="play" />Run again</button>`}`;
+  return isOpen(run.state) && html`<button type="button" class="button danger" onClick=${kill}><${Icon} name="stop" />End</button>`;
 }
