@@ -45,6 +45,7 @@ def test_a_failed_step_is_mended_and_run_again_for_the_same_night(dashboard: Das
     browser.click("a", "Edit the job")
     browser.fill("#field-executor_config-command", f"{note}; echo cleaned")
     browser.click("button", "Save")
+    browser.click("dialog button", "Save")
     browser.click("button", "Run again from here")
     browser.shows("3 of 3 steps succeeded")
     browser.find(".terminal", "cleaned")
