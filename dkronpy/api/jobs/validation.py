@@ -154,13 +154,14 @@ def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bo
     """Return the errors in the executor and its options, unless they are unchanged or accepted for Dkron's sake."""
     if old is not None and (old.executor, old.executor_config) == (job.executor, job.executor_config):
         return []
+    # Beside a command, these mistakes are only warnings, because releases up to 0.3.0 accepted that.
+    mistakes = [*find_script_mistakes(job.executor, job.executor_config)]
+    # Even a restore may not store a file's name: whoever applied an export of the job would upload that file.
+    if mistakes and not job.executor_config.get("command") and (job.executor == "shell" or not restoring):
+        return mistakes
     excused = restoring or (tolerant and not job.executor_config)
     if excused and (not job.executor or executors.find_executor(job.executor)):
         return []
-    # Beside a command, they are only warnings, because releases up to 0.3.0 accepted that.
-    mistakes = [*find_script_mistakes(job.executor, job.executor_config)]
-    if mistakes and not job.executor_config.get("command"):
-        return mistakes
     return executors.check_executor_config(job.executor, job.executor_config)
 
 

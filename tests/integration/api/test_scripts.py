@@ -7,8 +7,10 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.values.fields import SpecError
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode
 from tests.support.agents.signed_in import SignedIn
@@ -38,6 +40,11 @@ async def test_a_wrong_guess_gets_the_fix(api: TestClient, fields: dict[str, Any
     field = f"executor_config.{option}"
     assert fix in await problem(await api.post("/v1/jobs", json=JOB | fields), 400, field)
     assert fix in await problem(await api.post("/v1/apply", json={"jobs": [JOB | fields]}), 400, f"jobs.0.{field}")
+
+
+def test_a_restore_stores_no_name_of_a_file() -> None:
+    with pytest.raises(SpecError, match="script_file"):
+        validate_job({**JOB, "script_file": "notes.txt"}, now=0, restoring=True)
 
 
 async def test_roles_apply_to_a_trial_as_to_the_saved_job(signed_in: SignedIn) -> None:

@@ -58,6 +58,7 @@ def test_a_failed_trial_leaves_no_trace_in_jobs_lists_and_counts(agent: Agent) -
     assert agent.get("/v1/jobs/saved") == before
     assert agent.get("/v1/executions?status=failed") == []
     assert not any(day["failed_count"] for day in agent.get("/v1/stats")["stats"])
+    assert not any(agent.get(f"/v1/period?since={before['created_at']}")["buckets"]["failed"])
     for path in ("/metrics", "/v1/jobs", "/v1/overview"):
         assert b"~try" not in agent.call("GET", path).body
 
