@@ -131,7 +131,7 @@ def test_jobs_and_runs_update_live(dashboard: Dashboard) -> None:
     browser = dashboard.browser
     dashboard.job("live", "echo seen; sleep 600", schedule="@every 1h", tags=ONE_NODE)
     dashboard.open("/jobs?q=liv")
-    browser.shows("@every 1h", "Never ran")
+    browser.shows("Every 1h", "Never ran")
     execution = dashboard.run("live")
     browser.shows("Runs")
     browser.click("td a.name", "live")
