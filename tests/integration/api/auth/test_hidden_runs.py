@@ -239,3 +239,18 @@ async def test_alarms_name_no_jobs_to_those_who_do_not_see_all(shared: SignedIn,
     await shared.node.write(Put(shared.node.keys.of(ALARMS)("scheduling"), encode(alarm)))
     texts = [(await answered(person, "overview"))[2]["alarms"][0]["text"] for person in (mine, shared.admin)]
     assert texts == ["node1 does not start all jobs.", alarm.text]
+
+
+async def test_only_its_owners_see_and_kill_the_run_of_a_deleted_job(shared: SignedIn, mine: Person) -> None:
+    await shared.role("owner", level="runner", owners=["bob"])
+    owner = await shared.token("bob", "owner")
+    await shared.job("gone", owner="bob")
+    await shared.node.fly(execution := run("gone", 0, ExecutionState.RUNNING))
+    async with shared.admin.delete("/v1/jobs/gone") as response:
+        assert response.status == 200
+    for person, allowed in ((mine, False), (owner, True)):
+        _, _, busy = await answered(person, "busy")
+        assert any(each["job_name"] == "gone" for each in busy) is allowed
+        async with person.post(f"/v1/jobs/gone/executions/{execution.id}/kill") as response:
+            assert response.status == (200 if allowed else 404)
+        assert (execution.key in shared.node.mirror.kills) is allowed
