@@ -16,10 +16,10 @@ from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, Usa
 from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
 from dkronpy.cli.jobs.schedules import describe_fire
 from dkronpy.cli.jobs.scripts import embed_script, find_local_file
 from dkronpy.cli.jobs.shadows import require_shadow_support
-from dkronpy.cli.runs.unfinished import note_disabled_by_changes
 from dkronpy.client import NotFound, Refused, Unavailable
 
 if TYPE_CHECKING:

@@ -160,7 +160,7 @@ def show_job(context: CommandContext, arguments: Namespace) -> None:
 
 
 def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cli.runs.unfinished import note_deleted
+    from dkronpy.cli.base.unfinished_runs import note_deleted
 
     deleted: list[Job] = []
 
@@ -172,7 +172,7 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
         context.output.print_each(map(delete, arguments.names), lambda job: f"Deleted job {job['name']}.")
     finally:
         for job in deleted:
-            if job["running"]:
+            if job.get("running"):
                 note_deleted(context, job["name"])
 
 
@@ -183,11 +183,11 @@ def take_job(context: CommandContext, arguments: Namespace) -> None:
 
 
 def toggle_job(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cli.runs.unfinished import note_disabled
+    from dkronpy.cli.base.unfinished_runs import note_disabled
 
     job = context.client.toggle_job(arguments.name)
     context.output.print_result(job, f"{'Disabled' if job['disabled'] else 'Enabled'} job {job['name']}.")
-    if job["disabled"] and job["running"] and job["executor"] != "external":
+    if job["disabled"] and job.get("running") and job["executor"] != "external":
         if job.get("waiting"):
             context.note("Its queued runs are skipped, except those that somebody has asked for.")
         note_disabled(context, job["name"])

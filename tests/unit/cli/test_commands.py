@@ -926,3 +926,11 @@ def test_errors_of_the_agent_are_not_output_errors(dkron: Dkron, monkeypatch: py
     monkeypatch.setattr(dkronpy.agent, "run", fail)
     with pytest.raises(PermissionError):
         dkron("agent", "--server")
+
+
+def test_apply_says_which_runs_of_a_disabled_job_continue(dkron: Dkron, server: FakeServer, tmp_path: Path) -> None:
+    changes = [{"field": "disabled", "old": False, "new": True}]
+    server.on("POST", "/v1/apply", [{"kind": "job", "name": "a", "action": "changed", "changes": changes}])
+    server.on("GET", "/v1/jobs/a/executions", [make_execution("a", 5, state="running")])
+    (file := tmp_path / "a.yml").write_text("name: a\ndisabled: true\n")
+    assert "dkron execution kill a 5-1-n1" in dkron("apply", str(file)).err
