@@ -6,6 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from selenium.webdriver.common.keys import Keys
 
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.jobs.test_forms import choose, value
@@ -46,7 +47,7 @@ def test_a_pasted_script_is_edited_with_the_keyboard(dashboard: Dashboard) -> No
     browser.fill(COMMAND, "\n#!/bin/bash\nif true; then date; fi\n")
     shows_keyword(browser, "if")
     assert browser.script(f"return getComputedStyle({EDITOR}.querySelector('.cm-scroller')).display") == "flex"
-    type_keys(browser, "ls /j?k")
+    type_keys(browser, f"# a comment{Keys.SHIFT}{Keys.HOME}{Keys.NULL}ls /j?k{Keys.CONTROL}k")
     browser.press("Tab")
     assert browser.script(f"return {IN_EDITOR} && !document.querySelector('dialog[open]')")
     browser.press("Escape")
@@ -66,11 +67,14 @@ def test_a_pasted_script_is_edited_with_the_keyboard(dashboard: Dashboard) -> No
     assert create(dashboard, "pasted") == {"script": script, "env_file": "/etc/shop.env"}
 
 
-def test_a_script_from_a_file(dashboard: Dashboard, tmp_path: Path) -> None:
+def test_a_pasted_or_loaded_script_replaces_the_suggested_lines(dashboard: Dashboard, tmp_path: Path) -> None:
     browser, file = dashboard.browser, tmp_path / "report.py"
     dashboard.open("/new")
     browser.click(".mode", "Script")
-    browser.find(".script-editor")
+    browser.click(".script-editor")
+    type_keys(browser, Keys.CONTROL + Keys.END)
+    browser.command("Input.insertText", {"text": "#!/usr/bin/python3\npass\n"})
+    shows_keyword(browser, "pass")
     picker = browser.script("return document.querySelector('[type=file]')")
     file.write_bytes(b"\x7fELF\0")
     picker.send_keys(str(file))
@@ -91,6 +95,10 @@ def test_without_the_editor_there_is_a_textarea(dashboard: Dashboard) -> None:
             browser.shows("The editor didn")
         finally:
             browser.command("Network.setBlockedURLs", {"urls": []})
+    browser.put("textarea.script-plain", "")
+    browser.click("button", "Create")
+    browser.find("textarea.script-plain[aria-invalid]")
+    assert browser.refused(400) == 1
     browser.fill("textarea.script-plain", "date\n")
     assert create(dashboard, "plain-script") == {"script": "date\n"}
 
@@ -155,5 +163,7 @@ def test_each_further_step_takes_a_name_a_command_and_a_click(dashboard: Dashboa
     choose(browser, "#field-depends_on-match", "newest")
     browser.shows("$PARENT_STEPS_3_DATA_FILE")
     browser.fill(COMMAND, "date")
+    browser.click("button", "Try it")
+    browser.find(".trial", "Succeeded")
     create(dashboard, "steps-4")
     assert server.call("GET", "/v1/jobs/steps-4")["depends_on"]["match"] == "newest"

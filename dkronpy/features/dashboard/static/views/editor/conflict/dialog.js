@@ -31,7 +31,7 @@ export function Changed({ type, base, current, draft, onAdopt, onSave, onClose }
       ${clashes.map((clash) => html`<${Choice} key=${clash.path} clash=${clash} chosen=${choices[clash.path]}
         onChoose=${(/** @type {Side} */ side) => setChoices({ ...choices, [clash.path]: side })} />`)}
       <p role="status">${undecided ? 'Choose what to keep. All other changes stay, both theirs and yours.'
-        : mine ? `Saving applies your changes to their version: ${mine}.` : 'Nothing of yours differs from their version.'}</p>
+        : mine ? `Merging adds your changes (${mine}) to their version.` : 'Nothing of yours differs from their version.'}</p>
       <${TakeOver} source=${current.record.source} />
     </div>
     <div class="actions"><button type="button" class="button" onClick=${onClose}>Back</button>

@@ -34,6 +34,13 @@ function highlighting(script) {
   return language ? LANGUAGES[language] : [];
 }
 
+/** Type over a selection. Chromium would carry its colours over in inline styles, which the policy forbids. @param {InputEvent} event @param {any} view */
+function replaceSelection({ inputType, data }, view) {
+  if (inputType !== 'insertText' || !data || view.state.selection.main.empty) return false;
+  view.dispatch(view.state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true });
+  return true;
+}
+
 /**
  * Put an editor into `host`. It lives in a shadow root, because there CodeMirror constructs its style sheet. Elsewhere it would
  * add a <style> element, which the Content-Security-Policy forbids.
@@ -52,7 +59,7 @@ export function mount(host, text, onText) {
     extensions: [
       THEME, cm.lineNumbers(), cm.highlightActiveLine(), cm.highlightSpecialChars(), cm.history(), cm.indentOnInput(), cm.bracketMatching(),
       cm.syntaxHighlighting(cm.classHighlighter), language.of(highlighting(text)), attributes.of([]),
-      cm.keymap.of([...cm.defaultKeymap, ...cm.historyKeymap, cm.indentWithTab]),
+      cm.keymap.of([...cm.defaultKeymap, ...cm.historyKeymap, cm.indentWithTab]), cm.EditorView.domEventHandlers({ beforeinput: replaceSelection }),
       cm.EditorView.updateListener.of((/** @type {{docChanged: boolean}} */ update) => {
         if (update.docChanged && !showing) onText((known = view.state.doc.toString()));
       }),

@@ -33,6 +33,11 @@ export function CommandOrScript({ form }) {
   const begin = () => toScript(kept.script ?? (isScript(command) ? cleanScript(command) : FIRST_LINES + (command ?? '')));
   // A saved command that begins with #! stays one, because another interpreter may change what it does.
   const write = (text = '') => (isScript(text) && !isScript(command) ? toScript(cleanScript(text), true) : form.change('executor_config.command', text));
+  // A whole script that is pasted beside the suggested first lines replaces them, or bash would get a Python script.
+  const writeScript = (/** @type {string} */ text) => {
+    const added = script === FIRST_LINES ? text.replace(FIRST_LINES, '') : '';
+    form.change('executor_config.script', isScript(added) ? cleanScript(added) : text);
+  };
   const load = () => {
     const [file] = picker.current.files;
     picker.current.value = ''; // the same file can be loaded again
@@ -50,8 +55,9 @@ export function CommandOrScript({ form }) {
         path: 'executor_config.command', label: 'Command', unseen: true, kind: 'lines', rows: 2, required: true, write, placeholder: 'Type a command, or paste a script.',
       }} />`}
       ${scripted && html`<${Field} form=${form} field=${{
-        path: 'executor_config.script', label: 'Script', unseen: true, kind: 'script', required: true, focused: pasted.current,
-        help: html`It is stored with the job, and runs with <code>${interpreterOf(script).slice(0, 80)}</code>.${!script.startsWith('#!') && ' A first line with #! chooses another interpreter.'}`,
+        path: 'executor_config.script', label: 'Script', unseen: true, kind: 'script', required: true, focused: pasted.current, write: writeScript,
+        also: form.faults('executor_config.command'), // to the server, an empty script is a missing command
+        help: html`It runs with <code>${interpreterOf(script).slice(0, 80)}</code>.${!script.startsWith('#!') && ' A first line with #! chooses another interpreter.'}`,
       }} />`}
     </div>
     ${!scripted && html`<${Field} form=${form} field=${{ path: 'executor_config.shell', label: 'Run in a shell (pipes, variables, several lines)', kind: 'text-flag' }} />`}`;
