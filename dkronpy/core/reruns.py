@@ -40,17 +40,17 @@ class RunSeries:
 
     def __init__(self, runs: Iterable[Run]) -> None:
         self._runs = sorted(runs, key=lambda run: run.group)
-        self._repeats: dict[TimeNs, list[Run]] = defaultdict(list)
+        self._repeats: dict[object, list[Run]] = defaultdict(list)
         for run in self._runs:
             if run.first.is_for_past:
-                self._repeats[run.first.chain_time].append(run)
+                self._repeats[_work_of(run)].append(run)
 
     def repeats_of(self, run: Run) -> list[Run]:
         """Return the later runs that repeat this run's work, oldest first."""
         # Two triggers can have the same time but other parameters, so a rerun must also name one of these runs.
         groups = {run.first.rerun_of or run.group}
         repeats: list[Run] = []
-        for other in self._repeats.get(run.first.chain_time, ()):
+        for other in self._repeats.get(_work_of(run), ()):
             if other.group > run.group and (not other.first.rerun_of or other.first.rerun_of in groups):
                 groups.add(other.group)
                 repeats.append(other)
@@ -68,6 +68,12 @@ class RunSeries:
             if (has_failed or was_missed) and not self.latest_of(run).succeeded:
                 return run
         return None
+
+
+def _work_of(run: Run) -> tuple[TimeNs, frozenset[str]]:
+    """Return what a run works for. A job that runs after any of its parents has several runs for one time."""
+    parents = () if run.origin is None else run.origin.parents
+    return run.first.chain_time, frozenset(parent.job for parent in parents)
 
 
 # ---- The nodes of a rerun.

@@ -28,6 +28,7 @@ from dkronpy.core.model.runs.execution import ExecutionState, Reason, TriggerOri
 from dkronpy.core.planner.ancestry.reruns import build_rerun, find_side_parents
 from dkronpy.core.planner.run import Run
 from dkronpy.core.reruns import NodeChoice, RerunError, choose_nodes, rerun_command
+from dkronpy.core.schedule.wording import job_time_formatter
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.writing import check_startable
@@ -103,8 +104,9 @@ class RerunRoutes(ContextResource, tag="jobs"):
         self._check_servers()
         named, run = await self._find_runs(job.name, id)
         if run.succeeded and (spec.nodes == "failed" or (spec.nodes is None and not named.succeeded)):
-            how = "has succeeded" if named.succeeded else f"has been made up for by run {run.group}"
-            raise RerunError("nodes", f"run {named.group} {how}: to repeat it anyway, choose all nodes")
+            ended = job_time_formatter(job, self._now())(run.ended_at)
+            how = "succeeded" if named.succeeded else "was made up for"
+            raise RerunError("nodes", f"this run {how} on {ended}: to repeat it anyway, choose all nodes")
         names = spec.nodes if isinstance(spec.nodes, tuple) else ()
         choice = NodeChoice()
         if names or not (spec.nodes == "all" or run.succeeded):

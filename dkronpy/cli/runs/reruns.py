@@ -5,10 +5,11 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.runs.triggers import add_start_options, await_run, request_once
+from dkronpy.client import NotFound
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
@@ -39,6 +40,8 @@ def add_commands_to(group: CommandParser) -> None:
 
 def rerun_job(context: CommandContext, arguments: Namespace) -> int:
     id = arguments.id
+    if id == "":
+        raise CommandError("RUN is empty: name a run, or leave it out to repeat the newest failure", ExitCode.USAGE)
     if id and not id.isdecimal():
         id = context.client.execution(arguments.name, id, output=False)["run_id"]
 
@@ -52,7 +55,12 @@ def rerun_job(context: CommandContext, arguments: Namespace) -> int:
             idempotency_key=key,
         )
 
-    rerun = request_once(arguments, send)
+    try:
+        rerun = request_once(arguments, send)
+    except NotFound as error:
+        if str(error).startswith("there is no route"):
+            raise CommandError("servers up to 0.3.0 can't run a job again: upgrade them first") from None
+        raise
     for warning in rerun["warnings"]:
         context.warn(warning)
     run = rerun["run"]

@@ -35,7 +35,8 @@ def put(server: ClusterNode, name: str, script: str, **fields: Any) -> None:
 def test_a_chain_that_failed_in_the_middle_runs_again_for_the_same_night(server: ClusterNode, tmp_path: Path) -> None:
     published = tmp_path / "published"
     export = f'file={tmp_path}/$RUN_ID.csv\necho rows > "$file"\necho "file=$file" >> "$RETURN_DATA_FILE"'
-    convert = ' a-z A-Z < "$PARENT_DATA_FILE" > "$PARENT_DATA_FILE.out"\necho "file=$PARENT_DATA_FILE.out" >> "$RETURN_DATA_FILE"'
+    convert = ' a-z A-Z < "$PARENT_DATA_FILE" > "$PARENT_DATA_FILE.out"\n'
+    convert += 'echo "file=$PARENT_DATA_FILE.out" >> "$RETURN_DATA_FILE"'
     publish = f'echo "$(cat "$PARENT_DATA_FILE") $CHAIN_SCHEDULE_TIME $DKRON_FIRE_TIME" >> {published}'
     with mail_server() as mail:
         server.call("PUT", "/v1/channels/ops", {"mail": {"to": ["ops@example.com"], "host": HOST, "port": mail.port}})

@@ -10,7 +10,15 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import (
+    ChainContext,
+    Execution,
+    ExecutionState,
+    ParentRun,
+    Reason,
+    Trigger,
+    TriggerOrigin,
+)
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.store.contract import Delete
 from tests.integration.api.conftest import NOW, SECOND, create, problem
@@ -94,7 +102,7 @@ async def test_the_nodes_of_a_rerun(
         (ran(), {"shadow": True}, {}, 409, "shadow"),
         (ran(), {"executor": "external", "executor_config": {}}, {}, 409, "elsewhere"),
         (ran(state="running"), {}, {}, 409, "until it has ended"),
-        (ran(state="success"), {}, {"nodes": "failed"}, 409, "has succeeded"),
+        (ran(state="success"), {}, {"nodes": "failed"}, 409, "succeeded on"),
         (ran(group=NEXT_NIGHT), {}, {}, 404, "backfill"),
         (ran("", "missed", count=2, last=NEXT_NIGHT), {}, {}, 409, f"--to {format_rfc3339(NEXT_NIGHT)}"),
         (ran("", "skipped", fire=2 * NOW), {}, {}, 409, "yet to come"),
@@ -127,8 +135,8 @@ async def test_reruns_work_off_the_failures_newest_first(node: ApiNode, api: Tes
     skipped = await carry_out(node, {"": "skipped"})
     again = await rerun(api, f"/v1/jobs/job1/runs/{skipped}/rerun")
     assert (again["rerun_of"], again["scheduled_time"], again["nodes"]) == (str(NIGHT), format_rfc3339(NIGHT), ["b"])
-    last = await carry_out(node, {"b": "success"})
-    assert f"by run {last}" in await problem(await api.post(RERUN), 409)
+    await carry_out(node, {"b": "success"})
+    assert "made up for" in await problem(await api.post(RERUN), 409)
     assert "no recent failure" in await problem(await api.post(NEWEST), 409)
     await rerun(api, nodes="all")
 
@@ -137,6 +145,16 @@ async def test_a_backfill_makes_up_for_a_failure_but_the_next_night_does_not(nod
     await prepare(node, api, ran(), ran("a", "success", NEXT_NIGHT))
     assert (await rerun(api, NEWEST, dry_run=True))["rerun_of"] == str(NIGHT)
     await node.finish(ran("a", "success", NEXT_NIGHT + 1, fire=NIGHT, trigger=Trigger.BACKFILL, origin=TriggerOrigin()))
+    await problem(await api.post(NEWEST), 409)
+
+
+async def test_only_a_run_after_the_same_parent_makes_up_for_a_step(node: ApiNode, api: TestClient) -> None:
+    def after(parent: str, past_time: int = 0) -> TriggerOrigin:
+        return TriggerOrigin(parents=(ParentRun(parent, NOW),), chain=ChainContext(NOW, past_time=past_time))
+
+    await prepare(node, api, ran(origin=after("left")), ran("a", "success", NEXT_NIGHT, origin=after("right", NOW)))
+    assert (await rerun(api, NEWEST, dry_run=True))["rerun_of"] == str(NIGHT)
+    await node.finish(ran("a", "success", NEXT_NIGHT + 1, origin=after("left", NOW)))
     await problem(await api.post(NEWEST), 409)
 
 
