@@ -8,6 +8,7 @@ import { Dialog } from '../../../parts/dialog.js';
 import { changedFields, Difference, differences } from '../../../parts/difference.js';
 import { TextDifference } from '../../../parts/text-difference.js';
 import { merge } from './merge.js';
+import { TakeOver } from './take-over.js';
 
 /**
  * @import {Clash, Side} from './merge.js'
@@ -48,11 +49,6 @@ export function Deleted({ type, base, onSave, onClose }) {
     <div class="actions"><button type="button" class="button" onClick=${onClose}>Back</button>
       <button type="button" class="button primary" onClick=${onSave}>Create it again</button></div>
   <//>`;
-}
-
-/** @param {{source?: string}} props */
-export function TakeOver({ source }) {
-  return source && html`<p class="tone-warn">This job comes from ${source} on the servers. Saving takes the job over: the directory no longer changes it.</p>`;
 }
 
 // ---- Who, and when

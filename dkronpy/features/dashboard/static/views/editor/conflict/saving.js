@@ -1,8 +1,11 @@
 // Saves a record that somebody else may have changed or deleted since the form was opened.
 import { html, useState } from '../../../lib.js';
 import { ask } from '../../../core/api.js';
+import { lazy } from '../../../parts/lazy.js';
 import { useSaving } from '../form.js';
-import { Changed, Deleted } from './dialog.js';
+
+const Changed = lazy(() => import('./dialog.js'), 'Changed');
+const Deleted = lazy(() => import('./dialog.js'), 'Deleted');
 
 /**
  * @typedef {object} Version A record as it was read.
