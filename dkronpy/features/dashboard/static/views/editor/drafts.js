@@ -2,8 +2,8 @@
 import { VIEWER } from '../../core/time.js';
 import { takePasted } from '../start/paste.js';
 import { BLANK } from './fields.js';
+import { oneNode } from './node-tags.js';
 import { cleanScript } from './script/text.js';
-import { oneNode } from './where.js';
 
 /** A new job runs on one node, and follows the clock of whoever writes it. @param {AbortSignal} signal */
 export async function freshJob(signal) {

@@ -3,6 +3,7 @@ import { html } from '../../lib.js';
 import { get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { allowing } from '../../parts/node.js';
+import { isReady, tagged, tagsOf } from './node-tags.js';
 import { useSettled } from './preview.js';
 
 const MODES = { one: 'On one of…', node: 'On this node…', each: 'On each of…', all: 'On all nodes' };
@@ -19,32 +20,6 @@ export function whereOf(tags) {
   if (entries.length > 1 || (count && count !== '1')) return null;
   if (key === 'node') return { mode: 'node', tag: `node=${value}` };
   return { mode: count ? 'one' : 'each', tag: `${key}=${value}` };
-}
-
-function tagsOf({ mode, tag }) {
-  if (mode === 'all') return {};
-  const equals = tag.indexOf('=');
-  const value = tag.slice(equals + 1);
-  return { [tag.slice(0, equals)]: mode === 'one' || value.includes(':') ? `${value}:1` : value }; // what follows the last colon is a count
-}
-
-/** The names of the nodes with each tag, as {KEY=VALUE: [names]}, and a tag that all of them have. */
-function tagged(nodes) {
-  const found = {};
-  for (const { name, tags } of nodes) {
-    for (const [key, value] of Object.entries(tags)) (found[`${key}=${value}`] ??= []).push(name);
-  }
-  const shared = ['region', 'dc', 'dkron_server'].flatMap((key) => Object.keys(found).filter((tag) => tag.startsWith(`${key}=`)))
-    .find((tag) => found[tag].length === nodes.length);
-  return { found, shared };
-}
-
-const isReady = (node) => node.status === 'alive' && !node.drained;
-
-/** The tags of a job that runs once: on any node if all of them share a tag, otherwise on any server. */
-export async function oneNode(signal) {
-  const { shared } = tagged((await get('nodes', {}, { signal })).filter(isReady));
-  return tagsOf({ mode: 'one', tag: shared ?? 'dkron_server=true' });
 }
 
 /** `hint` helps to choose a single node. */

@@ -9,7 +9,7 @@ import { Copy } from '../../parts/copy.js';
 import { attempt } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
 import { Card, Empty, Failure } from '../../parts/page.js';
-import { oneNode } from '../editor/where.js';
+import { oneNode } from '../editor/node-tags.js';
 import { FirstChannel } from './first-channel.js';
 import { EXAMPLE, openPasted, usePaste } from './paste.js';
 
