@@ -112,6 +112,7 @@ class ScheduleRoutes(ContextResource, tag="schedules"):
                 job = stored.value
                 is_readable = job.dependency is not None or readable_schedule(job) is not None
                 descriptions[name] = describe_schedule(job) if is_readable else ""
+                await asyncio.sleep(0)  # Each takes about half a millisecond, and the scheduler shares this loop.
         return descriptions
 
     @route("POST /v1/schedule/preview", Permission.SIGN_IN)
