@@ -21,6 +21,7 @@ from dkronpy.core.model.runs.execution import (
     Reason,
     Trigger,
 )
+from dkronpy.core.model.runs.trial import is_trial_of
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.external_runs import decide_external_fire, is_reported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
@@ -149,6 +150,9 @@ def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool) -> Blocker |
         return Blocker(reason, Obstacle(ahead=waiting[0]))
     if job.concurrency is not Concurrency.ALLOW and (groups := scheduler.runs.in_flight.get(job.name)):
         return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(groups)))
+    for trial in scheduler.runs.trials:
+        if job.concurrency is not Concurrency.ALLOW and is_trial_of(trial, job.name):
+            return Blocker(Reason.OVERLAP, "a trial run of the job is in progress")
     names = job.concurrency_groups
     if names and (queue.find_free_group(names) is None or (new and queue.has_waiters(names, scheduler.jobs))):
         return Blocker(Reason.GROUP_FULL, Obstacle(full_groups=names))

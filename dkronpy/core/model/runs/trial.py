@@ -21,3 +21,7 @@ def trial_name(job: str, unique: str) -> str:
 
 def is_trial(name: str) -> bool:
     return _MARK in name
+
+
+def is_trial_of(name: str, job: str) -> bool:
+    return name == trial_name(job, name.rpartition(_MARK)[2])

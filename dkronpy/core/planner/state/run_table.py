@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.values.units import TimeNs
@@ -22,6 +23,8 @@ class RunTable(dict[tuple[str, int], Run]):
         self._by_job: dict[str, set[int]] = {}
         self.in_flight: dict[str, set[int]] = {}
         """The groups of the runs that have started and not ended, by job."""
+        self.trials: set[str] = set()
+        """The names of the trials in flight."""
         self.retries: list[tuple[TimeNs, ExecutionKey]] = []
         """A heap of retries with the time at which they start."""
 
@@ -33,6 +36,8 @@ class RunTable(dict[tuple[str, int], Run]):
         elif not run.is_complete:
             self.in_flight.setdefault(run.job, set()).add(run.group)
             self._queue.acquire_slot(run.concurrency_group)
+            if is_trial(run.job):
+                self.trials.add(run.job)
         for key, execution in run.executions.items():
             if execution.state is ExecutionState.QUEUED and not execution.is_waiting:
                 heapq.heappush(self.retries, (execution.not_before, key))
@@ -46,6 +51,7 @@ class RunTable(dict[tuple[str, int], Run]):
         groups.discard(run.group)
         if not groups:
             del self.in_flight[run.job]
+            self.trials.discard(run.job)
 
     def remove_run(self, job: str, group: int) -> None:
         """Forget a run that leaves the store."""

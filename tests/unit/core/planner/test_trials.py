@@ -5,13 +5,14 @@ from __future__ import annotations
 import random
 
 import msgspec
+import pytest
 
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory
 from dkronpy.core.model.records import Cursor, TriggerRecord
-from dkronpy.core.model.runs.execution import ExecutionState, Reason
+from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.trial import trial_name
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -24,8 +25,8 @@ NAME = trial_name("a", "1")
 JOB = Job("a", 1, schedule="@manually", executor="shell", retries=3, concurrency_groups=("db",))
 
 
-def leader(*trials: str) -> SchedulerState:
-    jobs = {"a": JOB, "child": Job("child", 1, parent_job="a", executor="shell")}
+def leader(*trials: str, job: Job = JOB) -> SchedulerState:
+    jobs = {"a": job, "child": Job("child", 1, parent_job="a", executor="shell")}
     snapshot = SchedulerSnapshot(
         jobs=jobs, states=dict.fromkeys(jobs, JobState(adopted=1)), executions=(), triggers={}, kills={}, edits={},
         cursor=Cursor(NOW), pause=None,
@@ -34,7 +35,7 @@ def leader(*trials: str) -> SchedulerState:
     scheduler.spools = {"x": "spool", "y": "spool"}
     scheduler.members = [Member(node, "127.0.0.1", 1, {}) for node in scheduler.spools]
     for name in trials:
-        scheduler.inbox.states.append((name, JobState(purge=NOW, kept=True, trial=msgspec.json.encode(JOB).decode())))
+        scheduler.inbox.states.append((name, JobState(purge=NOW, kept=True, trial=msgspec.json.encode(job).decode())))
         scheduler.inbox.triggers.append((name, NOW, TriggerRecord(NOW)))
     return scheduler
 
@@ -75,3 +76,21 @@ def test_a_trial_needs_a_place_in_its_group() -> None:
 def test_an_old_request_does_not_run() -> None:
     step = step_after(leader(NAME), HOUR)
     assert (step.dispatches, step.results[0][0].state) == ([], ExecutionState.SKIPPED)
+
+
+ALONE = msgspec.structs.replace(JOB, concurrency=Concurrency.FORBID, concurrency_groups=())
+
+
+@pytest.mark.parametrize("kind", [Trigger.MANUAL, Trigger.PARENT])
+def test_a_job_that_may_not_overlap_waits_for_its_trial(kind: Trigger) -> None:
+    scheduler = leader(NAME, job=ALONE)
+    (trial,) = step_after(scheduler, 0).dispatches
+    scheduler.inbox.triggers.append(("a", NOW + 1, TriggerRecord(NOW + 1, kind)))
+    assert not step_after(scheduler, 1).dispatches
+    scheduler.inbox.ended.append(ExecutionEnded(trial.dispatch.key, ExecutionState.SUCCESS, NOW, NOW + 2))
+    assert [sent.dispatch.job for sent in step_after(scheduler, 2).dispatches] == ["a", "a"]  # on both nodes
+
+
+def test_two_trials_of_such_a_job_do_not_overlap() -> None:
+    step = step_after(leader(NAME, trial_name("a", "2"), job=ALONE), 0)
+    assert (len(step.dispatches), [result.reason for result, _ in step.results]) == (1, [Reason.OVERLAP])
