@@ -244,12 +244,12 @@ def test_a_chain_whose_first_step_failed_looks_broken(on_call: Dashboard) -> Non
     on_call.open("/jobs/call-publish")
     browser.find(".heading .tone-bad", "Blocked")
     browser.find(".trouble", "waits for call-extract, which is broken")
-    browser.until("document.querySelectorAll('.graph :is(.fill-bad, .blocked)').length === 3")
+    browser.until("document.querySelectorAll('.graph-frame a:is(.blocked, :has(.tone-bad))').length === 3")
     browser.script("document.querySelector('.graph').scrollIntoView()")
     assert browser.violations() == []
     end(on_call, "call-extract", 0)
     browser.find(".heading .tone-good", "Succeeded")
-    browser.until("!document.querySelector('.trouble, .graph :is(.fill-bad, .blocked)')")
+    browser.until("!document.querySelector('.trouble, .graph-frame a:is(.blocked, :has(.tone-bad))')")
 
 
 def test_a_job_that_flaps_is_marked(on_call: Dashboard, tmp_path: Path) -> None:

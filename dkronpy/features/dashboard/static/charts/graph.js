@@ -1,71 +1,54 @@
-// Draws the graph of jobs and their parents from left to right.
-import { html, useLayoutEffect, useRef } from '../lib.js';
+// Draws the graph of jobs and their parents.
+import { html, useLayoutEffect } from '../lib.js';
 import { href } from '../core/router.js';
+import { Lines, useLayout } from './graph-layout.js';
 
-const [WIDTH, HEIGHT, GAP_X, GAP_Y] = [208, 48, 48, 12];
-const TONES = { success: 'good', failed: 'bad', partially_failed: 'bad' };
-const WORDS = { success: 'succeeded', failed: 'failed', partially_failed: 'partly failed', '': 'no result yet' };
+const CARD_HEIGHT = 56;
+const RESULTS = {
+  success: { tone: 'good', words: 'succeeded' },
+  failed: { tone: 'bad', words: 'failed' },
+  partially_failed: { tone: 'bad', words: 'partly failed' },
+  '': { tone: 'quiet', words: 'no result yet' },
+};
 
 /** `jobs` as `/v1/graph` returns them; `current` is highlighted. */
 export function Graph({ jobs, current }) {
-  const places = placed(jobs);
-  const columns = Math.max(...[...places.values()].map((place) => place.column)) + 1;
-  const rows = Math.max(...[...places.values()].map((place) => place.row)) + 1;
-  const at = (name) => {
-    const { column, row } = places.get(name);
-    return { x: column * (WIDTH + GAP_X), y: row * (HEIGHT + GAP_Y) };
+  const steps = stepsOf(jobs);
+  const { frame, layout } = useLayout(steps, CARD_HEIGHT);
+  useLayoutEffect(() => { // a large graph begins at this job
+    frame.current.scrollTop = frame.current.querySelector('[aria-current]').offsetTop - frame.current.clientHeight / 2;
+  }, [current, layout.kind]);
+  return html`<div class="graph-frame" data-layout=${layout.kind} ref=${frame}><div class="chain-graph">
+    <div role="group" aria-label="What runs after what" style=${{ height: `${layout.height}px` }}>
+      ${steps.map(({ job_name: name, tone, words, blocked }, index) => html`<a key=${name} class="chain-step ${blocked ? 'blocked' : ''}" href=${href(['jobs', name])}
+          style=${layout.styleAt(layout.points[index])} aria-current=${name === current ? 'true' : undefined} title="${name}: ${words}">
+        <strong class="one-line" dir="auto">${name}</strong><span class="one-line small tone-${tone}">${words}</span></a>`)}
+    </div>
+    <${Lines} steps=${steps} layout=${layout} dots=${steps.map(({ tone, blocked }) => `tone-${tone} ${blocked ? '' : 'ran'}`)} />
+  </div></div>`;
+}
+
+/** The jobs as the layout takes them: each after its parents, and without the parents that the graph lacks. */
+function stepsOf(jobs) {
+  const unvisited = new Map(jobs.map((job) => [job.name, job]));
+  const steps = new Map();
+  const visit = (name) => {
+    const job = unvisited.get(name);
+    if (!unvisited.delete(name)) return;
+    job.parents.forEach((parent) => visit(parent.job));
+    const parents = job.parents.filter((parent) => steps.has(parent.job)).map((parent) => [parent.job, parent.on]);
+    steps.set(name, { job_name: name, parents: Object.fromEntries(parents), ...lookOf(job) });
   };
-  const [width, height] = [columns * (WIDTH + GAP_X) - GAP_X, rows * (HEIGHT + GAP_Y) - GAP_Y];
-  const frame = useRef(null);
-  useLayoutEffect(() => {
-    const { x, y } = at(current); // a large graph begins at this job
-    frame.current.scrollTo(x + (WIDTH - frame.current.clientWidth) / 2, y + (HEIGHT - frame.current.clientHeight) / 2);
-  }, [current]);
-  return html`<div class="scroll graph-frame" ref=${frame}><svg class="graph" width=${width + 4} height=${height + 4} viewBox="-2 -2 ${width + 4} ${height + 4}" role="group" aria-label="What runs after what">
-    ${jobs.flatMap((job) => job.parents.filter((parent) => places.has(parent.job)).map((parent) => html`<${Edge} key="${parent.job} ${job.name}" from=${at(parent.job)} to=${at(job.name)} on=${parent.on} />`))}
-    ${jobs.map((job) => html`<${Box} key=${job.name} job=${job} place=${at(job.name)} current=${job.name === current} />`)}
-  </svg></div>`;
+  jobs.forEach((job) => visit(job.name));
+  return [...steps.values()];
 }
 
-/** Place each job to the right of its parents. `seen` ends the walk in a loop, although the server rejects loops. */
-export function placed(jobs) {
-  const byName = new Map(jobs.map((job) => [job.name, job]));
-  const columns = new Map();
-  const column = (name, seen) => {
-    if (columns.has(name)) return columns.get(name);
-    if (seen.has(name)) return 0;
-    const parents = byName.get(name).parents.filter((parent) => byName.has(parent.job));
-    const found = parents.length ? Math.max(...parents.map((parent) => column(parent.job, new Set([...seen, name])))) + 1 : 0;
-    columns.set(name, found);
-    return found;
-  };
-  const rows = [];
-  return new Map(jobs.map((job) => {
-    const found = column(job.name, new Set());
-    rows[found] = (rows[found] ?? -1) + 1;
-    return [job.name, { column: found, row: rows[found] }];
-  }));
-}
-
-function Edge({ from, to, on }) {
-  const [x1, y1, x2, y2] = [from.x + WIDTH, from.y + HEIGHT / 2, to.x, to.y + HEIGHT / 2];
-  const middle = (x1 + x2) / 2;
-  return html`<g><path class="edge edge-${on}" d="M${x1} ${y1}C${middle} ${y1} ${middle} ${y2} ${x2 - 5} ${y2}" /><path class="edge-head" d="M${x2 - 6} ${y2 - 4}l6 4l-6 4z" />
-    <title>on ${on}</title></g>`;
-}
-
-const cut = (text, most) => (text.length > most ? `${text.slice(0, most - 1)}…` : text);
-
-function Box({ job, place, current }) {
-  const idle = job.disabled ? 'disabled' : job.shadow && 'shadow';
-  const blocked = !job.running && !idle && job.blocked_by.length > 0;
-  const tone = job.running ? 'busy' : idle ? 'quiet' : blocked ? 'warn' : TONES[job.status] ?? 'quiet';
-  const told = job.running ? 'running' : idle || (blocked ? `waits for ${job.blocked_by.join(', ')}` : WORDS[job.status]);
+function lookOf(job) {
   const met = job.parents.filter((parent) => parent.met.length).length;
-  const waits = !blocked && job.require === 'all' && job.parents.length > 1 ? `, ${met} of ${job.parents.length} met` : '';
-  return html`<a href=${href(['jobs', job.name])} aria-current=${current ? 'true' : undefined}>
-    <rect class="box ${current ? 'current' : ''} ${blocked ? 'blocked' : ''}" x=${place.x} y=${place.y} width=${WIDTH} height=${HEIGHT} rx="8" />
-    <rect class="fill-${tone}" x=${place.x} y=${place.y + 8} width="4" height=${HEIGHT - 16} rx="2" />
-    <text class="box-name" x=${place.x + 12} y=${place.y + 20}>${cut(job.name, 23)}</text><text class="box-state" x=${place.x + 12} y=${place.y + 36}>${cut(told + waits, 28)}</text>
-    <title>${job.name}: ${told}${blocked && `, which ${job.blocked_by.length > 1 ? 'are' : 'is'} broken`}</title></a>`;
+  const waits = job.require === 'all' && job.parents.length > 1 ? `, ${met} of ${job.parents.length} met` : '';
+  if (job.running) return { tone: 'busy', words: `running${waits}` };
+  if (job.disabled || job.shadow) return { tone: 'quiet', words: `${job.disabled ? 'disabled' : 'shadow'}${waits}` };
+  if (job.blocked_by.length) return { tone: 'warn', words: `waits for ${job.blocked_by.join(', ')}`, blocked: true };
+  const { tone, words } = RESULTS[job.status] ?? { tone: 'quiet', words: job.status };
+  return { tone, words: words + waits };
 }

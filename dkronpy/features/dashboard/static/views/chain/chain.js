@@ -1,5 +1,6 @@
 // The page of one run of a chain: all its steps, and the output of the chosen one.
-import { html, useLayoutEffect, useRef, useState } from '../../lib.js';
+import { html } from '../../lib.js';
+import { useLayout } from '../../charts/graph-layout.js';
 import { useEvents } from '../../core/live.js';
 import { useThrottled } from '../../core/load.js';
 import { route, setQuery } from '../../core/router.js';
@@ -10,7 +11,6 @@ import { Shown } from '../../parts/state.js';
 import { Crumbs } from '../run/details.js';
 import { lookOf, summaryOf, useChain } from './data.js';
 import { ChainGraph } from './graph.js';
-import { layOut } from './layout.js';
 import { ChosenStep } from './step.js';
 
 /**
@@ -18,6 +18,7 @@ import { ChosenStep } from './step.js';
  * @typedef {{run_id?: string, rerun_of?: string, parents?: {run_id: string}[]}} RunEvent
  */
 
+const CARD_HEIGHT = 84;
 const REFRESH_PAUSE_MS = 300;
 const MAX_WATCHED_JOBS = 25; // more names may not fit into an address, so the page then hears of all jobs
 
@@ -45,15 +46,7 @@ export function Chain({ job, run }) {
 
 /** @param {{steps: Step[], onChange: () => void}} props */
 function Steps({ steps, onChange }) {
-  const frame = useRef(null);
-  const [width, setWidth] = useState(0);
-  useLayoutEffect(() => {
-    const measure = () => setWidth(frame.current.clientWidth);
-    measure();
-    addEventListener('resize', measure);
-    return () => removeEventListener('resize', measure);
-  }, []);
-  const layout = layOut(steps, width);
+  const { frame, layout } = useLayout(steps, CARD_HEIGHT);
   const chosen = steps.find((step) => step.job_name === route.value.query.step) ?? mostTelling(steps);
   /** @param {Step} step */
   const choose = (step) => setQuery({ step: step.job_name, execution: '', line: '' });

@@ -1,5 +1,6 @@
 // Draws the steps of one run of a chain, and lets the user choose one.
 import { html } from '../../lib.js';
+import { Lines } from '../../charts/graph-layout.js';
 import { elapsed } from '../../parts/runs.js';
 import { exitOf, reasonOf, Shown } from '../../parts/state.js';
 import { detailOf, lookOf, mainExecution, mainRun } from './data.js';
@@ -11,11 +12,10 @@ const MOVES = { ArrowLeft: -1, ArrowUp: -1, ArrowRight: 1, ArrowDown: 1 };
 
 /**
  * The steps are tabs: Tab reaches the chosen one, and the arrow keys the others.
- * @param {{steps: Step[], layout: import('./layout.js').Layout, chosen: Step, onChoose: (step: Step) => void}} props
+ * @param {{steps: Step[], layout: import('../../charts/graph-layout.js').Layout, chosen: Step, onChoose: (step: Step) => void}} props
  */
 export function ChainGraph({ steps, layout, chosen, onChoose }) {
   const { kind, height, points } = layout;
-  const pointOf = Object.fromEntries(steps.map((step, index) => [step.job_name, points[index]]));
   /** @param {KeyboardEvent} event */
   const move = (event) => {
     const index = { Home: 0, End: steps.length - 1 }[event.key] ?? steps.indexOf(chosen) + MOVES[event.key];
@@ -35,10 +35,7 @@ export function ChainGraph({ steps, layout, chosen, onChoose }) {
           style=${layout.styleAt(points[index])} aria-selected=${step === chosen} aria-controls="chosen-step" tabindex=${step === chosen ? 0 : -1} onClick=${() => open(step)}>
         <${StepLabel} step=${step} /></button>`)}
     </div>
-    <svg class="graph" height=${height} aria-hidden="true">
-      ${steps.flatMap((step) => Object.entries(step.parents).map(([parent, on]) => html`<path class="edge edge-${on}" d=${layout.pathBetween(pointOf[parent], pointOf[step.job_name])} />`))}
-      ${kind === 'rows' && steps.map((step, index) => html`<circle class="tone-${lookOf(step).tone} ${step.runs.length ? 'ran' : ''}" cx=${points[index].x} cy=${points[index].y} r="4" />`)}
-    </svg>
+    <${Lines} steps=${steps} layout=${layout} dots=${steps.map((step) => `tone-${lookOf(step).tone} ${step.runs.length ? 'ran' : ''}`)} />
   </div>`;
 }
 

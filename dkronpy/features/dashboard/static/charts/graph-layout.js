@@ -1,9 +1,9 @@
-// Places the steps of a chain. A small chain is drawn as cards from left to right. Any other gets one row for each
-// step, with its lines in lanes beside them like a graph of commits, so that nothing scrolls sideways.
-import { placed } from '../../charts/graph.js';
+// Places the steps of a chain, and draws the lines between them. A small chain has cards from left to right. Any other
+// gets one row for each step, with its lines in lanes beside them like a graph of commits, so that nothing scrolls sideways.
+import { html, useLayoutEffect, useRef, useState } from '../lib.js';
 
 /**
- * @typedef {import('./data.js').Step} Step
+ * @typedef {{job_name: string, parents: Record<string, string>}} Step `parents` has the condition on each.
  * @typedef {{x: number, y: number, isJoin?: boolean}} Point
  * @typedef {object} Layout
  * @property {'cards' | 'rows'} kind
@@ -13,37 +13,63 @@ import { placed } from '../../charts/graph.js';
  * @property {(from: Point, to: Point) => string} pathBetween
  */
 
-const CARD = { minWidth: 184, maxWidth: 320, height: 84, gapX: 40, gapY: 12, maxRows: 3 };
+const CARD = { minWidth: 184, maxWidth: 320, gapX: 40, gapY: 12, maxRows: 3 };
 const ROW = { height: 40, denseHeight: 28, denseFrom: 14, margin: 16, laneWidth: 12, maxLanesWidth: 60 };
 
 /**
+ * The layout for the width of the element that gets `frame` as its ref.
  * @param {Step[]} steps Each after its parents.
- * @param {number} width
+ * @param {number} cardHeight
  */
-export const layOut = (steps, width) => asCards(steps, width) ?? asRows(steps);
+export function useLayout(steps, cardHeight) {
+  const frame = useRef(null);
+  const [width, setWidth] = useState(0);
+  useLayoutEffect(() => {
+    const measure = () => setWidth(frame.current.clientWidth);
+    measure();
+    addEventListener('resize', measure);
+    return () => removeEventListener('resize', measure);
+  }, []);
+  return { frame, layout: asCards(steps, width, cardHeight) ?? asRows(steps) };
+}
+
+/** @param {{steps: Step[], layout: Layout, dots: string[]}} props `dots` has the classes of each step's dot in a row. */
+export function Lines({ steps, layout: { kind, height, points, pathBetween }, dots }) {
+  const pointOf = Object.fromEntries(steps.map((step, index) => [step.job_name, points[index]]));
+  return html`<svg class="graph" height=${height} aria-hidden="true">
+    ${steps.flatMap((step) => Object.entries(step.parents).map(([parent, on]) => html`<path class="edge edge-${on}" d=${pathBetween(pointOf[parent], pointOf[step.job_name])} />`))}
+    ${kind === 'rows' && points.map(({ x, y }, index) => html`<circle class=${dots[index]} cx=${x} cy=${y} r="4" />`)}
+  </svg>`;
+}
 
 /**
  * @param {Step[]} steps
  * @param {number} available
+ * @param {number} height
  * @returns {Layout | null} null if the cards don't fit, or if a line would pass behind one.
  */
-function asCards(steps, available) {
-  const places = placed(steps.map((step) => ({ name: step.job_name, parents: Object.keys(step.parents).map((job) => ({ job })) })));
-  /** @type {number[]} */
+function asCards(steps, available, height) {
+  const places = new Map();
+  /** @type {number[]} How many steps each column has. */
   const sizes = [];
-  for (const { column, row } of places.values()) sizes[column] = row + 1;
+  for (const step of steps) {
+    const column = Math.max(0, ...Object.keys(step.parents).map((job) => places.get(job).column + 1));
+    const row = sizes[column] ?? 0;
+    places.set(step.job_name, { column, row });
+    sizes[column] = row + 1;
+  }
   const rows = Math.max(...sizes);
   const width = Math.min((available + CARD.gapX) / sizes.length - CARD.gapX, CARD.maxWidth);
   const skipsColumn = steps.some((step) => new Set(Object.keys(step.parents).map((job) => places.get(job).column)).size > 1);
   if (width < CARD.minWidth || rows > CARD.maxRows || skipsColumn) return null;
-  const pitch = CARD.height + CARD.gapY;
+  const pitch = height + CARD.gapY;
   return {
     kind: 'cards',
     height: rows * pitch - CARD.gapY,
     points: [...places.values()].map(({ column, row }) => ({ x: column * (width + CARD.gapX), y: (row + (rows - sizes[column]) / 2) * pitch })),
-    styleAt: ({ x, y }) => ({ left: `${x}px`, top: `${y}px`, width: `${width}px`, height: `${CARD.height}px` }),
+    styleAt: ({ x, y }) => ({ left: `${x}px`, top: `${y}px`, width: `${width}px`, height: `${height}px` }),
     pathBetween(from, to) {
-      const [start, end] = [from.y + CARD.height / 2, to.y + CARD.height / 2];
+      const [start, end] = [from.y + height / 2, to.y + height / 2];
       const middle = to.x - CARD.gapX / 2 - 4;
       return `M${from.x + width} ${start}C${middle} ${start} ${middle} ${end} ${to.x - 8} ${end}h6m-4 -4l4 4l-4 4`;
     },
