@@ -38,6 +38,8 @@ _FIRST_STYLES: Final = ("css/parts.css",)
 """All other style sheets are served as one, too: these first, then the rest by name."""
 _IMPORT_PATTERN: Final = re.compile(rb"""\bfrom\s*["'](\.[^"']+)["']""")
 _DYNAMIC_IMPORT_PATTERN: Final = re.compile(rb"""\bimport\(["'](\.[^"']+)["']\)""")
+_COMMENT_PATTERN: Final = re.compile(rb"^ *(?://[^\n]*|/\*\*.*?\*/)", re.MULTILINE | re.DOTALL)
+"""Only comments that begin a line, because it takes a parser to tell the others from strings."""
 
 
 @dataclass(frozen=True)
@@ -51,6 +53,14 @@ class StaticFile:
         return gzip.compress(self.body, 9, mtime=0)
 
 
+def _read(path: Path) -> bytes:
+    """Return a file as it is served. Our own scripts lose their comments, but keep their line numbers."""
+    body = path.read_bytes()
+    if path.suffix != ".js" or path.parent.name == "vendor":
+        return body
+    return _COMMENT_PATTERN.sub(lambda comment: b"\n" * comment[0].count(b"\n"), body)
+
+
 def _make_file(path: str, body: bytes) -> StaticFile:
     return StaticFile(_MEDIA_TYPES[PurePosixPath(path).suffix], body, f'"{hashlib.sha256(body).hexdigest()[:20]}"')
 
@@ -60,7 +70,7 @@ class StaticFiles:
 
     def __init__(self, folder: Path) -> None:
         paths = sorted(path for path in folder.rglob("*") if path.suffix in _MEDIA_TYPES and path.is_file())
-        bodies = {path.relative_to(folder).as_posix(): path.read_bytes() for path in paths}
+        bodies = {path.relative_to(folder).as_posix(): _read(path) for path in paths}
         page = bodies.pop("index.html")
         frame = b"".join(bodies.pop(path) for path in _FRAME_STYLES)
         styles = dict.fromkeys([*_FIRST_STYLES, *(path for path in bodies if path.endswith(".css"))])
