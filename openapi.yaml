@@ -5028,7 +5028,7 @@ paths:
       summary: Run a job once on one of its nodes, without saving it. Your roles must allow you to save it.
       description: The job needs no schedule. The run has no retries, starts no dependents, notifies nobody, and is not counted. It is
         skipped if the job's `concurrency` or groups would make it wait, and killed after an hour. Its result is deleted 10 minutes after
-        its end.
+        its end. Without `inputs_of`, it gets the newest results of its parents.
       parameters:
       - {$ref: '#/components/parameters/IdempotencyKey'}
       requestBody:
@@ -5041,6 +5041,8 @@ paths:
               - type: object
                 properties:
                   values: {type: object, nullable: true, description: Values of the job's parameters.}
+                  inputs_of: {type: string, nullable: true, description: The `run_id` of a run of the job. The trial gets its scheduled
+                      time and its parents' results.}
       responses:
         '201':
           description: Created.

@@ -37,7 +37,6 @@ from dkronpy.api.jobs.restore import RestoreRoutes
 from dkronpy.api.jobs.routes import JobRoutes
 from dkronpy.api.jobs.schedules import HeatmapRoutes, ScheduleRoutes
 from dkronpy.api.jobs.secrets import SecretRoutes
-from dkronpy.api.jobs.trials import TrialRoutes
 from dkronpy.api.openapi import OpenApiRoutes
 from dkronpy.api.runs.backfills import BackfillRoutes
 from dkronpy.api.runs.chains import ChainRoutes
@@ -49,6 +48,7 @@ from dkronpy.api.runs.imports import ImportRoutes
 from dkronpy.api.runs.output import OutputRoutes
 from dkronpy.api.runs.reruns import RerunRoutes
 from dkronpy.api.runs.routes import RunRoutes, TriggerRoutes
+from dkronpy.api.runs.trials import TrialRoutes
 
 MAINTENANCE_KEY: Final = web.AppKey("maintenance", OwnerMaintenance)
 """The key of the background work that the agent has to run while it serves the application."""

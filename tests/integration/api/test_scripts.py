@@ -9,7 +9,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, TriggerOrigin
 from dkronpy.core.values.fields import SpecError
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode
@@ -67,6 +67,7 @@ async def test_roles_apply_to_a_trial_as_to_the_saved_job(signed_in: SignedIn) -
     await problem(await bob.get(path), 404)
     execution = Execution(trial["job_name"], trial["group"], 1, "node1", ExecutionState.RUNNING)
     await signed_in.node.fly(execution)
+    assert "run" in (await (await ann.get("/v1/whoami", params={"job": trial["job_name"]})).json())["allows"]
     kill = f"/v1/jobs/{trial['job_name']}/executions/{execution.id}/kill"
     assert [(await person.post(kill)).status for person in (bob, ann)] == [404, 200]
     (event,) = (each.value for each in signed_in.node.mirror.audit_events.values() if each.value.action == "ran")
@@ -86,3 +87,60 @@ async def test_a_trial_that_cannot_run_is_refused(api: TestClient, node: ApiNode
     node.cluster.others = [Member("old", "127.0.0.1", 1, {"dkron_server": "true", "dkron_version": "0.3.0"})]
     assert "upgrade old" in await problem(await api.post("/v1/trials", json=job), 409)
     assert not node.mirror.states
+
+
+# ---- What a trial gets from the job's parents.
+
+STEP = {"name": "step", "script": "date", "parent_job": "a"}
+
+
+async def finish_parent(node: ApiNode, group: int, state: ExecutionState, host: str = "x") -> None:
+    await node.finish(Execution("a", group, 1, host, state, fire=group, finished=group, return_data=str(group)))
+
+
+async def try_step(api: Any, node: ApiNode, **fields: Any) -> tuple[TriggerOrigin, list[str]]:
+    """Return what the trial gets, and its warnings."""
+    trial = await (await api.post("/v1/trials", json=STEP | fields)).json()
+    trigger = node.mirror.triggers[trial["job_name"], trial["group"]].value
+    return trigger.origin, [warning["message"] for warning in trial["warnings"]]
+
+
+async def test_a_trial_gets_the_newest_run_that_meets_its_condition(api: TestClient, node: ApiNode) -> None:
+    await api.post("/v1/jobs", json={**JOB, "script": "date"})
+    origin, (warning,) = await try_step(api, node)
+    assert not origin.parents
+    assert "nothing from a" in warning
+    for group in (1, 2, 3):
+        await finish_parent(node, group, ExecutionState.SUCCESS)
+    await finish_parent(node, 3, ExecutionState.FAILED, "y")
+    await finish_parent(node, 4, ExecutionState.SKIPPED)
+    origin, warnings = await try_step(api, node)
+    assert origin.chain is not None
+    assert ([run.return_data for run in origin.parents], origin.chain.time, warnings) == ([{"x": "2"}], 2, [])
+    origin, _ = await try_step(api, node, parent_job="", depends_on=[{"job": "a", "on": "failure"}])
+    assert [run.group for run in origin.parents] == [3]
+
+
+async def test_a_trial_gets_what_an_earlier_run_got(api: TestClient, node: ApiNode) -> None:
+    await api.post("/v1/jobs", json={**JOB, "script": "date"})
+    await api.post("/v1/jobs", json=STEP)
+    parents = (ParentRun("a", 1, return_data={"x": "1"}),)
+    await node.finish(
+        Execution("step", 2, 1, "x", ExecutionState.FAILED, fire=2, origin=TriggerOrigin(parents=parents))
+    )
+    await finish_parent(node, 3, ExecutionState.SUCCESS)
+    origin, warnings = await try_step(api, node, inputs_of="2")
+    assert origin.chain is not None
+    assert (origin.parents, origin.chain.past_time, warnings) == (parents, 2, [])
+    for wrong in ("7", "x", "9" * 30, [2]):
+        await problem(await api.post("/v1/trials", json={**STEP, "inputs_of": wrong}), 400, "inputs_of")
+
+
+async def test_a_trial_gets_no_results_that_its_user_may_not_read(signed_in: SignedIn) -> None:
+    await signed_in.role("ours", level="editor", jobs=["step"])
+    await signed_in.role("glance", level="viewer", jobs=["a"], output=False)
+    await signed_in.job("a")
+    await finish_parent(signed_in.node, 1, ExecutionState.SUCCESS)
+    origin, (warning,) = await try_step(await signed_in.token("ann", "ours", "glance"), signed_in.node)
+    assert not origin.parents
+    assert "roles" in warning

@@ -5,6 +5,7 @@ import { useLoad } from '../../core/load.js';
 import { go, href, route } from '../../core/router.js';
 import { Difference, differences } from '../../parts/difference.js';
 import { Dialog, toast } from '../../parts/dialog.js';
+import { lazy } from '../../parts/lazy.js';
 import { Failure, Heading } from '../../parts/page.js';
 import { Command } from './command.js';
 import { readVersion, useMergedSaving } from './conflict/saving.js';
@@ -26,10 +27,12 @@ import { hasParents, ParentVariables } from './parents.js';
 import { Preview } from './preview.js';
 import { Names } from './rows.js';
 import { Schedules } from './schedules.js';
-import { Trial, useTrial } from './script/trial.js';
+import { useTrial } from './script/trial.js';
 import { isSet, toldOf } from './told.js';
 import { When } from './when.js';
 import { Where } from './where.js';
+
+const Trial = lazy(() => import('./script/trial-panel.js'), 'Trial');
 
 const PARTS = { schedules: Schedules, exclusions: Exclusions, parameters: Parameters, notify: Notify };
 
@@ -59,11 +62,17 @@ export function Editor({ name, from, after }) {
     if (name) return { opened, start: opened.definition };
     return { start: from ? cloneOf(opened.definition) : await stepAfter(opened.definition, signal) };
   }, [source]);
-  const title = name ? `Edit ${name}` : from ? `Clone of ${from}` : after ? `New step after ${after}` : 'New job';
+  const title = titleOf({ name, from, after });
   const crumbs = html`<a href=${href(['jobs'])}>Jobs</a>${source && html` / <a href=${href(['jobs', source])}>${source}</a>`}`;
   return html`<${Heading} title=${title} crumbs=${crumbs} />
     ${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Form} key=${source} name=${name} after=${after} ...${data} />`}`;
+}
+
+function titleOf({ name, from, after }) {
+  if (name) return `Edit ${name}`;
+  if (from) return `Clone of ${from}`;
+  return after ? `New step after ${after}` : 'New job';
 }
 
 /** The path and query to which the form leads back: the run of a chain if the user came from there, or else the job. */
@@ -77,7 +86,7 @@ function Form({ name, after, opened = null, start }) {
   const { draft, errors } = form;
   const [beside, setBeside] = useState('preview');
   const [asking, setAsking] = useState(false);
-  const trial = useTrial(draft);
+  const trial = useTrial(draft, route.value.query.chain);
   const continues = useRef(false); // whether the form for the next step follows
   const { stored, save, check, dialog } = useMergedSaving(form, JOB, opened, async (body, version) => {
     const response = version

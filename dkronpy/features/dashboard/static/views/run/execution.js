@@ -48,6 +48,7 @@ export function Execution({ job: name, run: runId, id }) {
     if (run && run.id !== id) replace(['jobs', name, 'executions', run.id]); // a run that waited has another id once it has a node
   }, [run?.id]);
   const job = current.data;
+  const isGone = current.error?.status === 404; // a trial has no job, and a run goes on when its job is deleted
   const earlier = useEarlier(run);
   const changes = useChanges(job, [run, earlier.data?.good]);
   const crumbs = html`<${Crumbs} job=${name} />`;
@@ -62,10 +63,10 @@ export function Execution({ job: name, run: runId, id }) {
   return html`
     <${Heading} title="${title}, ${dueOf(run, zone)}" crumbs=${crumbs}
         aside=${html`<div class="row"><${State} run=${run} retried=${run.attempt > 0 && run.attempt < data.executions[0].attempt} /><span class="muted">${told.filter(Boolean).join('; ')}</span></div>`}>
-      ${allows('run') && job && job.executor !== 'external' && html`<${EndButton} run=${run} />
-        ${!job.shadow && !data.executions.some((one) => isOpen(one.state)) && html`<button type="button" class="button" onClick=${() => runAgain(run)}><${Icon} name="play" />Run again</button>`}`}
+      ${allows('run') && (job ? job.executor !== 'external' : isGone && !run.external_id) && html`<${EndButton} run=${run} />
+        ${job && !job.shadow && !data.executions.some((one) => isOpen(one.state)) && html`<button type="button" class="button" onClick=${() => runAgain(run)}><${Icon} name="play" />Run again</button>`}`}
     <//>
-    ${(run.parents.length > 0 || job?.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
+    ${job && (run.parents.length > 0 || job.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
     ${job && isTroubled(job) && run.state !== 'success' && (!run.recovered || job.flapping) && html`<${TroubleCard} job=${job} />`}
     <div class="run-page">
       ${run.attempt > 0 && (allows('output') ? html`<${OutputPanel} key=${run.id} path=${jobPath(name, 'executions', run.id)} run=${run} onEnd=${(record) => record && update(record)} />`

@@ -8,7 +8,7 @@ import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of, raise_refusals
-from dkronpy.api.base.describe import JsonObject, object_of, schema_ref
+from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, object_of, schema_ref
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import FieldErrorSchema, HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
@@ -17,6 +17,7 @@ from dkronpy.api.jobs.audit_log import audited_values
 from dkronpy.api.jobs.placement import candidates_of, refusal_warnings
 from dkronpy.api.jobs.routes import job_validator
 from dkronpy.api.jobs.validation import find_outdated_servers, find_warnings, name_in
+from dkronpy.api.runs.trial_inputs import TrialInputs, find_missing_inputs
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import IdempotentRequest
@@ -27,7 +28,11 @@ from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.writing import check_startable
 
 _VALUES: Final = {"type": "object", "nullable": True, "description": "Values of the job's parameters."}
-_BODY: Final = {"allOf": [schema_ref("JobDefinition"), object_of(values=_VALUES)]}
+_INPUTS_OF: Final = {
+    **NULLABLE_STRING,
+    "description": "The `run_id` of a run of the job. The trial gets its scheduled time and its parents' results.",
+}
+_BODY: Final = {"allOf": [schema_ref("JobDefinition"), object_of(values=_VALUES, inputs_of=_INPUTS_OF)]}
 _TrialBody = Annotated[JsonObject, InBody(_BODY, required=True)]
 
 
@@ -45,14 +50,15 @@ class TrialRoutes(ContextResource, tag="jobs"):
     def _replay(self, request: Request, replayed: IdempotentRequest) -> JsonResponse[TrialSchema]:
         return respond(request, TrialSchema(replayed.job, int(replayed.id), replayed.id, []), status=201)
 
-    @route("POST /v1/trials", Permission.EDIT, status=201, errors=[409], replay=_replay)
+    @route("POST /v1/trials", Permission.EDIT, status=201, errors=[409, 503], replay=_replay)
     async def try_job(self, request: Request, data: _TrialBody) -> JsonResponse[TrialSchema]:
         """Run a job once on one of its nodes, without saving it. Your roles must allow you to save it.
 
         The job needs no schedule. The run has no retries, starts no dependents, notifies nobody, and is not counted. It
         is skipped if the job's `concurrency` or groups would make it wait, and killed after an hour. Its result is
-        deleted 10 minutes after its end."""
-        stored = self._visibility_of(request).jobs.get(name_in(data) or "")
+        deleted 10 minutes after its end. Without `inputs_of`, it gets the newest results of its parents."""
+        visibility = self._visibility_of(request)
+        stored = visibility.jobs.get(name_in(data) or "")
         scope = self._context.scope(request)
         validate = job_validator(self._context, request, scope, None if stored is None else stored.value)
         job = validate({**data, "schedule": data.get("schedule") or "@manually"})
@@ -61,8 +67,10 @@ class TrialRoutes(ContextResource, tag="jobs"):
         usable = self._context.usable_secrets(request)
         trigger = to_trigger(spec, job.parameters, now=self._now(), by=author_of(request), usable_secrets=usable)
         self._check_can_run(job)
+        trigger = await TrialInputs(self._context).add_to(trigger, job, data.get("inputs_of"), visibility)
         name, group = await self._catalog.trials.start(job, trigger, audited_values(job))
-        warnings = [*find_unknown_fields(Job, data, (*JOB_FIELDS, "values")), *find_warnings(job)]
+        warnings = [*find_unknown_fields(Job, data, (*JOB_FIELDS, "values", "inputs_of")), *find_warnings(job)]
+        warnings += find_missing_inputs(job, trigger, visibility)
         trial = TrialSchema(name, group, str(group), [FieldErrorSchema(*each) for each in warnings])
         return respond(request, trial, status=201)
 

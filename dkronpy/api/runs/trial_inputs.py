@@ -1,0 +1,78 @@
+"""Finds what a trial gets from the job's parents, which don't run for it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.context import ContextUser
+from dkronpy.api.base.responses import invalid
+from dkronpy.api.runs.routes import parse_run_id
+from dkronpy.core.model.dependency import Parent, ParentOutcome
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.records import TriggerRecord
+from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ExecutionState, ParentRun
+from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_record
+from dkronpy.core.planner.run import Run
+from dkronpy.storage.catalog.chains import get_job_definition
+from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.storage.history.rules import FAILED_STATES
+
+_MAX_SEARCHED_EXECUTIONS: Final = 100
+_STATES_BY_OUTCOME: Final = {
+    ParentOutcome.SUCCESS: frozenset({ExecutionState.SUCCESS}),
+    ParentOutcome.FAILURE: frozenset(FAILED_STATES),
+    ParentOutcome.COMPLETION: frozenset({ExecutionState.SUCCESS, *FAILED_STATES}),
+}
+
+
+class TrialInputs(ContextUser):
+    async def add_to(self, trigger: TriggerRecord, job: Job, run_id: object, visibility: Visibility) -> TriggerRecord:
+        """Return the trigger with the times and the parents' results that the job's run `run_id` had. The other parents
+        give their newest results. Parents whose output the caller may not read are left out."""
+        chain = None
+        earlier: dict[str, ParentRun] = {}
+        if run_id:
+            run = await self._read_run(job.name, parse_run_id(str(run_id)))
+            if run is None or job.name not in visibility.jobs:
+                raise invalid("inputs_of", "the job has no such run: name one that is still kept, or none")
+            chain = ChainContext(run.first.chain_time, past_time=run.first.scheduled_time)
+            earlier = {parent.job: parent for parent in run.origin.parents} if run.origin else {}
+        if job.dependency is None:
+            return replace(trigger, chain=chain)
+        hidden = visibility.with_hidden_output(job.parents)
+        readable = [parent for parent in job.dependency.parents if parent.job not in hidden]
+        runs = [found for parent in readable if (found := earlier.get(parent.job) or await self._find_newest(parent))]
+        runs.sort(key=lambda run: (run.job in earlier, run.at), reverse=True)
+        if job.dependency.needs_only_one_parent:
+            del runs[1:]
+        if runs and chain is None:
+            chain = ChainContext(runs[0].chain.time, past_time=runs[0].chain.past_time)
+        return replace(trigger, chain=chain, parents=fit_into_record([replace(run, chain=NO_CHAIN) for run in runs]))
+
+    async def _find_newest(self, parent: Parent) -> ParentRun | None:
+        query = ExecutionQuery(job=parent.job, states=_STATES_BY_OUTCOME[parent.on])
+        executions, _ = await self._executions.newest(query, _MAX_SEARCHED_EXECUTIONS)
+        for group in dict.fromkeys(execution.group for execution in executions):
+            run = await self._read_run(parent.job, group)
+            if run is not None and run.is_complete and parent.on.is_met(success=run.succeeded):
+                return as_parent_run(run, get_job_definition(self._mirror, parent.job))
+        return None
+
+    async def _read_run(self, name: str, group: int) -> Run | None:
+        executions, _ = await self._executions.newest(ExecutionQuery(job=name, group=group))
+        return Run(executions) if executions else None
+
+
+def find_missing_inputs(job: Job, trigger: TriggerRecord, visibility: Visibility) -> list[tuple[str, str]]:
+    """Return a warning, as (field, message), for each parent whose results a real run would have, unlike the trial."""
+    if job.dependency is None or (job.dependency.needs_only_one_parent and trigger.parents):
+        return []
+    hidden = visibility.with_hidden_output(job.parents)
+    warnings: list[tuple[str, str]] = []
+    for name in sorted(set(job.parents) - {run.job for run in trigger.parents}):
+        why = "your roles don't show its output" if name in hidden else "it has no run yet that would start this step"
+        warnings.append(("inputs_of", f"the trial gets nothing from {name}, because {why}"))
+    return warnings
