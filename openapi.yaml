@@ -7408,7 +7408,7 @@ components:
           type: string
           enum: [running, waiting, success, failed, incomplete]
           description: '`waiting`: a step needs a run of a job outside this chain. `incomplete`: no step failed, but one is skipped, blocked
-            or unknown.'
+            or unknown. A later step that is disabled, a shadow or excluded by a calendar does not count.'
         ended: {type: boolean, description: 'Whether nothing more will run, unless somebody runs a step again.'}
         steps:
           type: array

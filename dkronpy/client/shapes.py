@@ -148,7 +148,8 @@ class Chain(TypedDict):
 
     state: str
     """`waiting`: a step needs a run of a job outside this chain. `incomplete`: no step failed, but one is skipped,
-    blocked or unknown. Values: `running`, `waiting`, `success`, `failed`, `incomplete`."""
+    blocked or unknown. A later step that is disabled, a shadow or excluded by a calendar does not count. Values:
+    `running`, `waiting`, `success`, `failed`, `incomplete`."""
     ended: bool
     """Whether nothing more will run, unless somebody runs a step again."""
     steps: list[ChainStep]

@@ -121,6 +121,10 @@ class ExecutionReader:
                 return executions, True
         return executions, False
 
+    async def of_run(self, job: str, group: int) -> list[Execution]:
+        executions, _ = await self.newest(ExecutionQuery(job=job, group=group))
+        return executions
+
     async def count(self, query: ExecutionQuery) -> int:
         query, criteria = self._skip_deleted(query, NO_CRITERIA)
         in_flight = list(self._find_in_flight(query))

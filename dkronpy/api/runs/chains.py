@@ -11,13 +11,13 @@ from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.parameters import JobName
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, RunId, Timestamp, time_or_null
-from dkronpy.api.runs.chain_reader import ChainReader
 from dkronpy.api.runs.executions import LastLineFlag, describe_with_output
+from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
-from dkronpy.core.chain_progress import ChainState, ChainStep, StepRun, StepState, chain_state
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.dependency import ParentOutcome
 from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.related_runs.chain_progress import ChainState, ChainStep, StepRun, StepState, chain_state
 from dkronpy.util.plain_text import join_names
 
 
@@ -58,7 +58,7 @@ class ChainSchema(msgspec.Struct, frozen=True):
 
     state: ChainState
     """`waiting`: a step needs a run of a job outside this chain. `incomplete`: no step failed, but one is skipped,
-    blocked or unknown."""
+    blocked or unknown. A later step that is disabled, a shadow or excluded by a calendar does not count."""
     ended: bool
     """Whether nothing more will run, unless somebody runs a step again."""
     steps: list[ChainStepSchema]
@@ -73,7 +73,7 @@ class ChainRoutes(ContextResource, tag="executions"):
         """The chain to which a run belongs: the runs that led to it, and all steps that follow from those.
 
         Steps that the caller may not see are left out, and don't count for the chain's state."""
-        chain = await ChainReader(self._context).read(name, parse_run_id(id))
+        chain = await RelatedRunReader(self._context).read_chain(name, parse_run_id(id))
         if chain is None:
             raise no_run(name, id)
         visibility = self._visibility_of(request)

@@ -31,6 +31,7 @@ from dkronpy.api.runs.explain_words import (
     format_tags,
     user_name,
 )
+from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
@@ -195,8 +196,8 @@ class _FireExplainer(ContextUser):
         """Say how a later run has repeated the work of one that did not succeed, if any has."""
         if not moment.executions or (run := Run(moment.run)).succeeded or run.first.count > 1:
             return ""
-        latest = (await MomentReader(self._context).read_series(run.job, run.group)).latest_of(run)
-        if latest is run:
+        series = await RelatedRunReader(self._context).read_series(run.job, run.group, limit=1000)
+        if (latest := series.latest_of(run)) is run:
             return ""
         words = explain_run([*latest.executions.values()], self._job, self._context.shown_pause, self._show).words
         return f"On {self._show(latest.group)}, {words}."

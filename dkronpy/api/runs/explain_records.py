@@ -11,10 +11,8 @@ from dkronpy.api.base.context import ContextUser
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
 from dkronpy.core.planner.external_runs import MAX_EARLY_START_NS
-from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import edit_in_force
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
-from dkronpy.core.reruns import RunSeries
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.storage.history.contract import ExecutionQuery
@@ -106,12 +104,6 @@ class MomentReader(ContextUser):
         """Return the job's runs between two times, newest first."""
         executions, _ = await self._executions.newest(ExecutionQuery(job=name, since=since, until=until))
         return group_by_run(executions)
-
-    async def read_series(self, name: str, since: TimeNs, most: int = _MAX_READ_EXECUTIONS) -> RunSeries:
-        """Return the job's runs since that time, as far as the newest `most` executions have them in full."""
-        executions, are_all = await self._executions.newest(ExecutionQuery(job=name, since=since), most)
-        runs = group_by_run(executions)
-        return RunSeries(map(Run, runs if are_all else runs[:-1]))
 
 
 def due_time(execution: Execution) -> TimeNs:

@@ -17,26 +17,25 @@ from dkronpy.api.base.responses import HttpError, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import RunId, RunSchema, Timestamp, describe_run
 from dkronpy.api.jobs.placement import candidates_of
-from dkronpy.api.runs.chain_reader import ChainReader
-from dkronpy.api.runs.explain_records import MomentReader
+from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, TriggerOrigin
-from dkronpy.core.planner.ancestry.reruns import build_rerun, find_side_parents
+from dkronpy.core.planner.ancestry.reruns import find_side_parents
+from dkronpy.core.planner.chains import find_reachable
 from dkronpy.core.planner.run import Run
-from dkronpy.core.reruns import NodeChoice, RerunError, choose_nodes, rerun_command
+from dkronpy.core.related_runs.reruns import NodeChoice, RerunError, RunSeries, build_rerun, choose_nodes, rerun_command
 from dkronpy.core.schedule.wording import job_time_formatter
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.catalog.chains import get_job_definition
+from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.writing import check_startable
-from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.util.plain_text import join_names
 
-MAX_SEARCHED_EXECUTIONS: Final = 20_000
-"""How many of a job's newest executions are searched for a failure, and for the runs that have made up for it."""
 _RELEASES_WITHOUT_RERUNS: Final = ("0.1.", "0.2.", "0.3.")
 
 
@@ -62,12 +61,16 @@ _RerunBody = Annotated[RerunSpec, InBody(strict=True)]
 
 
 class RerunRoutes(ContextResource, tag="jobs"):
+    @property
+    def _reader(self) -> RelatedRunReader:
+        return RelatedRunReader(self._context)
+
     async def _replay(self, request: Request, replayed: IdempotentRequest) -> Response:
         name = replayed.job
         group = int(replayed.id)
         if (trigger := self._mirror.triggers.get((name, group))) is not None:
             return respond(request, self._describe(request, name, group, trigger.value.origin))
-        if (run := await self._read_run(name, group)) is None or run.origin is None:
+        if (run := await self._reader.read_run(name, group)) is None or run.origin is None:
             raise result_gone("its run")
         return respond(request, self._describe(request, name, group, run.origin))
 
@@ -102,7 +105,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
     ) -> tuple[TriggerRecord, list[str]]:
         """Return the trigger of the rerun, and warnings. Raises RerunError, HttpError and SpecError."""
         self._check_servers()
-        named, run = await self._find_runs(job.name, id)
+        named, run = await self._find_runs(request, job.name, id)
         if run.succeeded and (spec.nodes == "failed" or (spec.nodes is None and not named.succeeded)):
             ended = job_time_formatter(job, self._now())(run.ended_at)
             how = "succeeded" if named.succeeded else "was made up for"
@@ -115,20 +118,16 @@ class RerunRoutes(ContextResource, tag="jobs"):
         side_runs = await self._read_side_runs(run, find_side_parents(job.name, job_of, self._mirror.dependents))
         record = build_rerun(run, choice.nodes, side_runs, job_of, now=self._now(), by=author_of(request))
         env = self._validate_env(request, job, run, record.env, spec)
-        return replace(record, env=env, kept=choice.kept), [
-            *choice.warnings,
-            *self._find_warnings(job, run),
-        ]
+        return replace(record, env=env, kept=choice.kept), [*choice.warnings, *self._find_warnings(job, run)]
 
     def _check_servers(self) -> None:
         """Refuse a rerun while a server could become the leader that would take it for a request to run now."""
         servers = (member for member in self._cluster.members() if member.is_server and member.is_alive)
-        if old := sorted(
-            one.name for one in servers if one.tags.get("version", "").startswith(_RELEASES_WITHOUT_RERUNS)
-        ):
+        old = sorted(one.name for one in servers if one.tags.get("version", "").startswith(_RELEASES_WITHOUT_RERUNS))
+        if old:
             raise RerunError("run", f"servers up to 0.3.0 can't run a job again: upgrade {join_names(old)} first")
 
-    async def _find_runs(self, name: str, id: str | None) -> tuple[Run, Run]:
+    async def _find_runs(self, request: Request, name: str, id: str | None) -> tuple[Run, Run]:
         """Return the run that the request means, and the run that did its work last, which may be the same."""
         # Triggers are read first, because they turn into runs meanwhile.
         pending = {group: one.value.rerun_of for (job, group), one in self._mirror.triggers.items() if job == name}
@@ -136,15 +135,12 @@ class RerunRoutes(ContextResource, tag="jobs"):
         if id is not None:
             if parse_run_id(id) in pending:
                 raise _still_running(parse_run_id(id))
-            if (named := await self._read_run(name, parse_run_id(id))) is None:
+            if (named := await self._reader.read_run(name, parse_run_id(id))) is None:
                 raise HttpError(404, f"{no_run(name, id)}: if it is no longer kept, a backfill can run its time again")
             if named.first.rerun_of and not named.may_have_run:
-                named = await self._read_run(name, named.first.rerun_of) or named
-        series = await MomentReader(self._context).read_series(
-            name, named.group if named else 0, MAX_SEARCHED_EXECUTIONS
-        )
-        if (named := named or series.newest_open_failure()) is None:
-            raise RerunError("run", f"job {name!r} has no recent failure to make up for: name the run to repeat")
+                named = await self._reader.read_run(name, named.first.rerun_of) or named
+        series = await self._reader.read_series(name, named.group if named else 0)
+        named = named or self._pick_failure(request, name, series)
         runs = [named, *series.repeats_of(named)]
         originals = {run.first.rerun_of or run.group for run in runs}
         waiting = [group for group, original in pending.items() if original in originals]
@@ -157,21 +153,37 @@ class RerunRoutes(ContextResource, tag="jobs"):
             raise RerunError("run", f"run {named.group} was planned for a time that has yet to come: trigger it anew")
         return named, series.latest_of(named)
 
-    async def _read_run(self, name: str, group: int) -> Run | None:
-        executions, _ = await self._executions.newest(ExecutionQuery(job=name, group=group))
-        return Run(executions) if executions else None
+    def _pick_failure(self, request: Request, name: str, series: RunSeries) -> Run:
+        """Return the job's newest open failure. But if the job works and another step has failed since, the user
+        probably means that step, and would not want the whole chain to run for a night long ago."""
+
+        def is_failing(job: str, since: int = 0) -> bool:
+            state = state_of(self._mirror, job)
+            return state.status in (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED) and state.status_group > since
+
+        failure = series.newest_open_failure()
+        jobs = self._mirror.jobs
+        steps = find_reachable(name, lambda job: self._mirror.dependents.get(job, ()))
+        steps |= find_reachable(name, lambda job: jobs[job].value.parents if job in jobs else ())
+        for step in sorted(filter(self._visibility_of(request).sees, steps)):
+            if is_failing(step, failure.group if failure else 0) and not is_failing(name):
+                fix = f'use "dkron job rerun {step}", or name a run of {name}'
+                raise RerunError("run", f"the step that has failed is {step}, not {name}: {fix}")
+        if failure is None:
+            raise RerunError("run", f"job {name!r} has no recent failure to make up for: name the run to repeat")
+        return failure
 
     async def _read_side_runs(self, run: Run, jobs: set[str]) -> list[Run]:
         """Return the runs of these jobs that are in the same chain as `run`, or that its steps were joined with."""
-        if not jobs or (chain := await ChainReader(self._context).read(run.job, run.group)) is None:
+        if not jobs or (chain := await self._reader.read_chain(run.job, run.group)) is None:
             return []
         steps = chain.steps.values()
-        keys = {(one.job, one.group) for step in steps for one in step.runs}
+        keys = {one.key for step in steps for one in step.runs}
         parents = (
             parent for step in steps for one in (*step.runs, *step.earlier_runs) for parent in one.origin.parents
         )
-        keys |= {(parent.job, parent.group) for parent in parents if parent.job not in chain.steps}
-        return [found for job, group in keys if job in jobs and (found := await self._read_run(job, group))]
+        keys |= {parent.key for parent in parents if parent.job not in chain.steps}
+        return [found for job, group in keys if job in jobs and (found := await self._reader.read_run(job, group))]
 
     def _validate_env(
         self, request: Request, job: Job, run: Run, env: dict[str, str], spec: RerunSpec

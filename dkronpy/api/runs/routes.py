@@ -21,7 +21,6 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.run import Run
-from dkronpy.storage.history.contract import ExecutionQuery
 
 RunInPath = Annotated[str, InPath(schema_ref("RunId")), Doc("The run's `run_id`.")]
 
@@ -85,8 +84,7 @@ class RunRoutes(ContextResource, tag="executions"):
         """Return the run's executions, which are empty while its trigger waits. Return None if there is no such run."""
         if (name, group) in self._mirror.triggers:
             return ()
-        executions, _ = await self._executions.newest(ExecutionQuery(job=name, group=group))
-        return executions or None
+        return await self._executions.of_run(name, group) or None
 
 
 def _progress_of(run: Run | None) -> RunProgress:

@@ -239,10 +239,10 @@ def _describe_skipped_jobs(pause: Pause) -> Iterator[str]:
         return
     jobs = pause.get("skipped", [])
     shown = jobs[: max(_MAX_LISTED_SKIPPED_JOBS, sum(job["urgent"] or job["last"] for job in jobs))]
-    yield f"The pause has skipped fires of {pluralize(total, 'job')}. They are not caught up:"
+    yield f"The pause has skipped runs of {pluralize(total, 'job')}. They are not caught up:"
     for job in shown:
-        marks = (", urgent" if job["urgent"] else "") + (", never fires again" if job["last"] else "")
+        marks = (", urgent" if job["urgent"] else "") + (", never runs again" if job["last"] else "")
         yield f"  {job['job']}: due {format_time(job['due'])}{marks}"
     if total > len(shown):
         yield f"  and {total - len(shown)} more: dkron execution list --status skipped"
-    yield "To run one now: dkron job run JOB. To make up for each of its fires: dkron job backfill JOB --from TIME"
+    yield "To make up for one run: dkron job rerun JOB. For several: dkron job backfill JOB --from TIME"

@@ -92,7 +92,10 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     status_group: int = 0
     """The run that `status` describes. An older run that ends later does not replace it."""
     status_time: TimeNs = 0
-    """The `chain_time` of that run, or 0 for a fire. A rerun for an earlier time does not replace the status."""
+    """The `chain_time` of that run, or 0 for a fire. A rerun for an earlier time does not replace the status. A run
+    by hand keeps the time of the run before it, so that a rerun of the failed night can still mend the job."""
+    status_for_past: bool = False
+    """Whether that run made up for a past time. A run for a later time then replaces it, even if that began first."""
     check: CheckStatus = CheckStatus.NONE
     """The worst Nagios status of that run. It is empty if the job is not a monitoring check."""
     purge: TimeNs = 0

@@ -181,13 +181,7 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
     newest = _is_newest(state, run.first)
     if newest:
         group = min(run.group, scheduler.now)  # A run that started early must not hide later ones.
-        state = replace(
-            state,
-            status=status,
-            status_group=group,
-            status_time=_status_time(run.first),
-            check=run.worst_check_status(),
-        )
+        state = replace(_with_status(state, job, run.first, status, group), check=run.worst_check_status())
     # A rerun that mends only some of the failed nodes is neither a recovery nor another failure.
     if success or not all(execution.success for execution in run.last_attempts()):
         state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
@@ -202,11 +196,19 @@ def _is_newest(state: JobState, run: Execution) -> bool:
     """Return whether the run's result becomes the job's status. A rerun ranks by the time that it works for."""
     if run.origin is not None and run.chain.rerun_at:
         return run.rerun_of == state.status_group or run.chain_time >= (state.status_time or state.status_group)
-    return max(run.group, run.last) >= state.status_group or 0 < state.status_time < run.chain_time
+    if max(run.group, run.last) >= state.status_group:
+        return True
+    return state.status_for_past and 0 < state.status_time < run.chain_time
 
 
-def _status_time(run: Execution) -> TimeNs:
-    return 0 if run.origin is None else min(run.chain_time, run.decided)
+def _with_status(state: JobState, job: Job, run: Execution, status: JobStatus, group: int) -> JobState:
+    if run.origin is None:
+        time = 0
+    elif run.chain.by_hand:
+        time = state.status_time or state.status_group or job.created
+    else:
+        time = min(run.chain_time, run.decided)
+    return replace(state, status=status, status_group=group, status_time=time, status_for_past=run.is_for_past)
 
 
 def withdraw_if_refused(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
@@ -249,7 +251,7 @@ def _state_after_miss(scheduler: SchedulerState, job: Job, result: Execution) ->
     group = max(result.group, result.last)
     newest = _is_newest(state, result)
     if newest:
-        state = replace(state, status=JobStatus.FAILED, status_group=group, status_time=_status_time(result))
+        state = _with_status(state, job, result, JobStatus.FAILED, group)
     return scheduler.observer.on_missed(state, job, result, newest=newest)
 
 

@@ -116,6 +116,7 @@ def _with_status(state: JobState, source: JobState) -> JobState:
         status=source.status,
         status_group=source.status_group,
         status_time=source.status_time,
+        status_for_past=source.status_for_past,
         check=source.check,
     )
 

@@ -178,7 +178,12 @@ def test_a_rerun_says_which_node_it_lacks(state: str) -> None:
 
 def test_only_a_rerun_of_the_newest_night_changes_the_status() -> None:
     chain = Chain(a="")
-    nights = [chain.run("a", success=False) for _ in range(2)]
+    chain.change("a", schedule="@minutely")
+    nights: list[Key] = []
+    for _ in range(2):
+        for _ in range(60):
+            chain.tick()
+        nights.append(chain.end("a", success=False))
     for night, status in zip(nights, ("failed", "success"), strict=True):
         rerun(chain, night)
         chain.end("a")

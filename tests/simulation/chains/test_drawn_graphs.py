@@ -12,8 +12,9 @@ from dkronpy.core.model.dependency import Dependency, Parent, ParentMatch, Paren
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.planner import dependents
 from dkronpy.core.planner.ancestry.kinship import Kinship
-from dkronpy.core.planner.ancestry.reruns import build_rerun, find_side_parents
+from dkronpy.core.planner.ancestry.reruns import find_side_parents
 from dkronpy.core.planner.run import Run
+from dkronpy.core.related_runs.reruns import build_rerun
 from dkronpy.core.values.units import DAY, SECOND
 from tests.conftest import seeds
 from tests.simulation.chains.checker import ChainChecker, Key

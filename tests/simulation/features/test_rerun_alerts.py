@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
+from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.outage import NotifySettings, OutageKind, Urgency
 from dkronpy.core.values.units import HOUR, MINUTE, SECOND
 from tests.simulation.chains.test_drawn_graphs import rerun
@@ -70,3 +74,42 @@ def test_a_slow_rerun_of_an_old_run_ends_its_own_outage() -> None:
     repeat(world, older)
     world.run(20 * MINUTE, TICK)
     assert world.said() == [[("load", OutageKind.LONG, False)], [("load", OutageKind.LONG, True)]]
+
+
+@pytest.mark.parametrize("tried", ["load", "report"])
+def test_a_rerun_mends_a_job_although_it_was_tried_by_hand_in_between(tried: str) -> None:
+    world, older, newer = after_two_runs(Job("report", parent_job="load"))
+    for _ in range(2):
+        world.trigger(tried)
+        world.run(MINUTE, TICK)
+    repeat(world, older)
+    assert world.store.states["load"].status is JobStatus.FAILED
+    world.crash()
+    repeat(world, newer)
+    assert {state.status for state in world.store.states.values()} == {JobStatus.SUCCESS}
+    assert world.said()[-1] == WORKS
+
+
+def test_a_rerun_mends_a_step_although_its_chain_was_tried_by_hand_in_between() -> None:
+    after_load = Dependency((Parent("load", ParentOutcome.COMPLETION),))
+    world, _, _ = after_two_runs(Job("report", depends_on=after_load))
+    night = world.store.states["report"].status_group
+    world.trigger("load")
+    world.run(5 * MINUTE, TICK)
+    assert world.store.states["report"].error_count == 3
+    world.fail_rate = 0.0
+    rerun(world, ("report", night))
+    world.run(16 * MINUTE, TICK)
+    assert world.said()[-1] == [("report", OutageKind.FAILED, True)]
+
+
+def test_a_long_scheduled_run_does_not_replace_the_status_of_a_later_run_by_hand() -> None:
+    world, _, _ = after_two_runs()
+    world.duration = 20 * MINUTE
+    world.run(55 * MINUTE, TICK)
+    world.duration = 0
+    assert world.store.states["load"].error_count == 2
+    by_hand = world.trigger("load")
+    world.run(30 * MINUTE, TICK)
+    state = world.store.states["load"]
+    assert (state.error_count, state.status_group) == (4, by_hand)

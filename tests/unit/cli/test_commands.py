@@ -690,7 +690,7 @@ def test_pause_and_unpause_say_what_it_costs(dkron: Dkron, server: FakeServer) -
     assert "2 urgent jobs" in dkron("pause").out
     lines = dkron("unpause").out.splitlines()
     assert lines[2].startswith("  payout: due ")
-    assert lines[2].endswith(", urgent, never fires again")
+    assert lines[2].endswith(", urgent, never runs again")
     assert lines[-2].startswith("  and 11 more")
 
 

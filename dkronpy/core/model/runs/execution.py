@@ -48,6 +48,8 @@ class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """In a backfill or a rerun, the scheduled time of this step and of all later ones."""
     backfill: str = ""
     """The job whose backfill has started the chain."""
+    by_hand: bool = False
+    """Whether a user has started the chain outside the schedule. A rerun keeps the value of the run that it repeats."""
     rerun_at: TimeNs = 0
     """When the rerun was requested that this step is or follows, or 0."""
     side_runs: tuple[ParentRun, ...] = ()
@@ -360,7 +362,8 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         if self.trigger is Trigger.BACKFILL:
             return ChainContext(self.fire, past_time=self.fire, backfill=self.job)
         parents = () if self.origin is None else self.origin.parents  # Releases up to 0.3.0 only store these.
-        return ChainContext(self.fire, {parent.job: parent.group for parent in parents})
+        by_hand = self.trigger in USER_TRIGGERS
+        return ChainContext(self.fire, {parent.job: parent.group for parent in parents}, by_hand=by_hand)
 
     @property
     def scheduled_time(self) -> TimeNs:

@@ -46,7 +46,7 @@ _REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Rea
 _SELF_EXPLAINING_REASONS: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
 """For these reasons, a skipped execution's `error` is already the whole explanation."""
 _EXIT_CODE_TEXTS: Final = {126: "the command is not executable", 127: "the command was not found"}
-_DEFAULT_ADVICE: Final = "If its work can't wait, run the job now."
+_DEFAULT_ADVICE: Final = "If its work can't wait, run it again for that time."
 _ADVICE: Final[dict[str, str]] = {
     Reason.OVERLAP: "Check whether the earlier run hangs.",
     Reason.PAUSED: "Resume scheduling when you are ready.",

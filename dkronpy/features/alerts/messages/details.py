@@ -16,7 +16,7 @@ from dkronpy.core.model.outage import DurationTrend, OutageKind
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import advice_for_reason, explain_failure
 from dkronpy.core.planner.missing_nodes import join_names_with_verb
-from dkronpy.core.reruns import rerun_command
+from dkronpy.core.related_runs.reruns import rerun_command
 from dkronpy.core.schedule.wording import TimeFormatter, format_span, job_time_formatter
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, parse_duration
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
@@ -48,10 +48,9 @@ def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Ite
         rows: list[LabelAndValue] = []
         if blocker := _blocking_job(job):
             rows.append(("To see why", f"dkron job explain {blocker}"))
-        if _can_rerun_help(job, execution) and execution is not None:
-            rows.append(("To run it again", rerun_command(execution)))
-        elif _can_rerun_help(job, execution):
-            rows.append(("To run it now", f"dkron job run {subject.name}"))
+        if _can_rerun_help(job, execution):
+            command = f"dkron job rerun {subject.name}" if execution is None else rerun_command(execution)
+            rows.append(("To run it again", command))
         if job.can_be_acknowledged:
             rows += mute_commands(subject.name)
         yield MessageSection(facts=tuple(rows))
@@ -311,10 +310,9 @@ def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
         yield MessageLink(f"Open {blocker}", _dashboard_url(facts, blocker))
     if job.acknowledge_url:
         yield MessageLink("Acknowledge", job.acknowledge_url)
-    if _can_rerun_help(job, execution) and execution is not None and execution.count == 1:
-        yield MessageLink("Run it again", f"{page}?dialog=rerun&run={execution.group}")
-    elif _can_rerun_help(job, execution):
-        yield MessageLink("Run it now", f"{page}?dialog=run")
+    if _can_rerun_help(job, execution):
+        run = "" if execution is None else f"&run={execution.group}"
+        yield MessageLink("Run it again", f"{page}?dialog=rerun{run}")
     if job.can_be_acknowledged:
         yield MessageLink("Silence", f"{page}?dialog=silence")
 
@@ -335,8 +333,9 @@ def _can_rerun_help(job: SubjectFacts, execution: Execution | None) -> bool:
         return False
     if job.outage.mended_for:
         return False
-    is_behind_other_run = execution is not None and execution.reason in (Reason.OVERLAP, Reason.QUEUE_FULL)
-    return execution is None or (execution.state.is_final and not is_behind_other_run)
+    if execution is None:
+        return job.outage.problem in (OutageKind.FAILED, OutageKind.MISSED) and not job.outage.blocked_by
+    return execution.state.is_final and execution.reason not in (Reason.OVERLAP, Reason.QUEUE_FULL)
 
 
 def job_url(facts: MessageFacts, job: SubjectFacts | None) -> str:

@@ -165,7 +165,7 @@ async def test_a_chain_keeps_its_order_after_the_jobs_have_swapped_places(chains
 
 
 async def test_an_old_chain_is_found_with_a_bounded_search(chains: Chains, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.api.runs.chain_reader.MAX_SEARCHED_EXECUTIONS", 10)
+    monkeypatch.setattr("dkronpy.api.runs.related_runs.MAX_SEARCHED_EXECUTIONS", 10)
     await chains.define(a=None, b="a")
     first = await chains.ran("a")
     await chains.ran("b", first, state="failed")
@@ -198,3 +198,15 @@ async def test_a_rerun_of_an_unrelated_parent_replaces_the_join(chains: Chains) 
         origin = TriggerOrigin(parents=(*refer(first), other))
         await chains.node.finish(replace(chains.make("b", state=state), origin=origin))
         assert await chains.states(first) == f"{state}: a=success b={state}"
+
+
+@pytest.mark.parametrize("reason", [Reason.DISABLED, Reason.SHADOW, Reason.EXCLUDED])
+async def test_a_step_that_is_switched_off_only_matters_if_another_needs_it(chains: Chains, reason: str) -> None:
+    await chains.define(a=None, b="a", x=None, y="x", z="y")
+    for first, second, states in (
+        ("a", "b", "success: a=success b=skipped"),
+        ("x", "y", "incomplete: x=success y=skipped z=blocked"),
+    ):
+        skipped = replace(chains.make(second, await chains.ran(first), state="skipped"), reason=reason)
+        await chains.node.finish(skipped)
+        assert await chains.states(skipped) == states

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.runs.execution import (
     ChainContext,
@@ -207,3 +208,33 @@ async def test_simultaneous_requests_to_two_servers_start_one_rerun(tmp_path: Pa
         await other.finish(ran())
         responses = await asyncio.gather(*(api.post(RERUN, json={"nodes": "all"}) for api in (first, second) * 2))
         assert sorted(response.status for response in responses) == [200, 409, 409, 409]
+
+
+async def test_the_failed_night_is_repeated_and_not_the_tries_by_hand_after_it(node: ApiNode, api: TestClient) -> None:
+    await prepare(node, api, ran(), ran(group=NIGHT + SECOND, trigger=Trigger.MANUAL, origin=TriggerOrigin()))
+    assert (await rerun(api, NEWEST))["rerun_of"] == str(NIGHT)
+    await carry_out(node, {"a": "success"})
+    await problem(await api.post(NEWEST), 409)
+    await node.finish(ran(group=node.now, trigger=Trigger.MANUAL, origin=TriggerOrigin()))
+    assert (await rerun(api, NEWEST))["rerun_of"] == str(node.now)
+
+
+async def test_the_night_that_a_pause_has_just_skipped_is_repeated(node: ApiNode, api: TestClient) -> None:
+    await prepare(node, api, ran(), ran("", "skipped", NEXT_NIGHT, reason=Reason.PAUSED))
+    assert (await rerun(api, NEWEST))["rerun_of"] == str(NEXT_NIGHT)
+
+
+@pytest.mark.parametrize("first_night", ["failed", "success"])
+async def test_the_other_steps_point_to_the_one_that_failed(
+    node: ApiNode, signed_in: SignedIn, first_night: str
+) -> None:
+    api = signed_in.admin
+    await prepare(node, api, ran("a", first_night), ran("a", "success", NEXT_NIGHT))
+    await create(api, "middle", schedule="", parent_job="job1")
+    await create(api, "last", schedule="", parent_job="middle")
+    await node.state("middle", status=JobStatus.FAILED, status_group=NEXT_NIGHT + 1)
+    for name in ("job1", "last"):
+        assert "dkron job rerun middle" in await problem(await api.post(f"/v1/jobs/{name}/rerun"), 409)
+    await signed_in.role("mine", level="runner", jobs=["job1"])
+    ann = await signed_in.token("ann", "mine")
+    assert "middle" not in await (await ann.post(NEWEST)).text()

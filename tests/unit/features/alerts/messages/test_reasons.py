@@ -87,7 +87,7 @@ async def test_a_blocked_job_points_at_the_job_above(world: World) -> None:
     assert "Last worked: Sat 19 Dec" in said
     assert "Fix load" in said
     assert f"Open load: {URL}/ui/#/jobs/load\n" in said
-    assert "Run it now" not in said
+    assert "Run it again" not in said
     assert "dkron job explain load\n" in await world.text(blocked(), url="")
     assert "Check why load" in await world.text(blocked(problem=OutageKind.LATE))
     assert (await as_json(world, blocked())).items() >= {"blocked_by": "load", "executions": []}.items()

@@ -25,3 +25,11 @@ async def test_a_failed_rerun_of_a_working_job_is_no_recovery() -> None:
     assert said.startswith("x failed on db1 for Sat 19 Dec")
     assert "works again" not in said
     assert f"dkron job rerun x {DUE}" in said
+
+
+async def test_several_missed_runs_are_not_run_for_now() -> None:
+    world = World()
+    world.job("x")
+    await world.history.write([Execution("x", DUE, state=ExecutionState.MISSED, fire=DUE, last=NOW, count=2)], [])
+    assert f"?dialog=rerun&run={DUE}" in await world.text(failed("x"))
+    assert "dkron job backfill x --from" in await world.text(failed("x"), url="")

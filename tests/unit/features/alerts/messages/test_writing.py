@@ -67,9 +67,9 @@ async def test_without_a_dashboard_it_names_the_command() -> None:
     world.job("backup")
     said = await world.text(failed("backup"), url="")
     assert said.endswith(
-        "To run it now:  dkron job run backup\n"
-        "To acknowledge: dkron job ack backup\n"
-        "To silence:     dkron job silence backup --for 2h\n"
+        "To run it again: dkron job rerun backup\n"
+        "To acknowledge:  dkron job ack backup\n"
+        "To silence:      dkron job silence backup --for 2h\n"
     )
     assert "http" not in said
 
@@ -114,7 +114,7 @@ async def test_a_run_on_several_nodes() -> None:
     [
         (Reason.NO_TARGET, "db1 was away", "tags (db1 was away)", "Start a node"),
         (Reason.OVERLAP, "", "still running", "earlier run hangs"),
-        (Reason.OUTSIDE_WINDOW, "", "too late", "run the job now."),
+        (Reason.OUTSIDE_WINDOW, "", "too late", "run it again for that time."),
     ],
 )
 async def test_runs_that_did_not_take_place(reason: Reason, error: str, headline: str, advice: str) -> None:
@@ -312,7 +312,7 @@ async def test_without_the_history_a_message_is_still_useful() -> None:
     world.history.query = world.history.read_tails = away
     said = await world.text(failed("x"))
     assert said.startswith("x failed\n")
-    assert "Run it now: " in said
+    assert "Run it again: " in said
     assert "Some details are missing" in said
 
 

@@ -1,16 +1,30 @@
-"""Decides which run a rerun repeats, and on which nodes. `planner/ancestry/reruns.py` builds its trigger."""
+"""Plans a rerun, which repeats a finished run for the same scheduled time: its run, its nodes and its trigger."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import split_tag_count
-from dkronpy.core.model.runs.execution import Execution, NodeResult
+from dkronpy.core.model.records import TriggerRecord
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, NodeResult, Reason, TriggerOrigin
+from dkronpy.core.planner.ancestry.kinship import is_same_cycle
+from dkronpy.core.planner.ancestry.parent_runs import (
+    MAX_RUN_BYTES_WITH_DATA,
+    as_parent_run,
+    encoded_size,
+    fit_into_record,
+    with_side_runs,
+)
+from dkronpy.core.planner.chains import JobLookup
 from dkronpy.core.planner.placement.targeting import MatchingNodes
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.timing.fires import schedule_env
+from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.util.plain_text import join_names
@@ -61,13 +75,28 @@ class RunSeries:
         return next((one for one in reversed(self.repeats_of(run)) if one.may_have_run or not one.first.rerun_of), run)
 
     def newest_open_failure(self) -> Run | None:
-        """Return the newest run that failed or was missed, and that no later run has made up for."""
-        for run in reversed(self._runs):
-            was_missed = run.first.counts_as_missed and not run.first.rerun_of
-            has_failed = run.is_complete and run.may_have_run and not run.succeeded
-            if (has_failed or was_missed) and not self.latest_of(run).succeeded:
-                return run
-        return None
+        """Return the newest run that failed or was missed, and that no later run has made up for.
+
+        Runs by hand are passed over while the scheduled runs fail, because they are tries to find the cause."""
+        found = None
+        is_broken = False
+        for run in self._runs:
+            has_failed = self._has_failed(run)
+            if run.first.chain.by_hand:
+                if is_broken:
+                    continue
+            elif has_failed or run.succeeded:
+                is_broken = has_failed
+            if has_failed and not self.latest_of(run).succeeded:
+                found = run
+        return found
+
+    def _has_failed(self, run: Run) -> bool:
+        """Return whether the run has left its work undone. A pause is intended, so only the newest skip counts."""
+        if run.may_have_run:
+            return run.is_complete and not run.succeeded
+        was_just_paused = run.first.reason == Reason.PAUSED and run is self._runs[-1]
+        return (run.first.counts_as_missed or was_just_paused) and not run.first.rerun_of
 
 
 def _work_of(run: Run) -> tuple[TimeNs, frozenset[str]]:
@@ -116,3 +145,47 @@ def choose_nodes(job: Job, results: Sequence[NodeResult], names: Sequence[str], 
         warnings.append(f"the run counts as failed until it has also succeeded on {join_names(left_out)}")
     kept = [result for result in results if result.success and result.node not in nodes]
     return NodeChoice(tuple(sorted(nodes)), (*kept, *(NodeResult(node, False) for node in left_out)), tuple(warnings))
+
+
+# ---- The trigger of a rerun.
+
+_MAX_SIDE_RUNS_BYTES: Final = 36_000
+"""This leaves room in a record for the runs that carry them."""
+
+
+def build_rerun(
+    run: Run, nodes: Collection[str], side_runs: Iterable[Run], job_of: JobLookup, *, now: TimeNs, by: str
+) -> TriggerRecord:
+    """Return the trigger that repeats a run on these nodes. Without nodes, the job's tags pick them anew.
+
+    `side_runs` are the runs that belong with it, of the jobs that `find_side_parents` returns. Raises SpecError."""
+    first = run.first
+    origin = run.origin or TriggerOrigin()
+    env = run.env
+    if not env and not run.may_have_run and first.trigger in FIRE_TRIGGERS and (job := job_of(run.job)) is not None:
+        env = schedule_env(job, first.fire)  # The record of a skipped fire has no variables.
+    own = as_parent_run(run, None)
+    ran = (as_parent_run(each, job_of(each.job)) for each in side_runs if each.is_complete and each.may_have_run)
+    fitting = sorted((each for each in ran if is_same_cycle(each, own) is not False), key=lambda each: each.group)
+    newest = {each.job: with_side_runs(each, ()) for each in fitting}
+    sides = fit_into_record([*newest.values()], _MAX_SIDE_RUNS_BYTES)
+    record = TriggerRecord(
+        now,
+        by=by,
+        env=env,
+        asked=now,
+        type=origin.type,
+        description=origin.description,
+        data=origin.data,
+        parents=origin.parents,
+        chain=replace(first.chain, past_time=first.scheduled_time, backfill="", rerun_at=now, side_runs=sides),
+        rerun_of=first.rerun_of or run.group,
+        nodes=tuple(sorted(nodes)),
+        kept=tuple(result for result in run.node_results() if nodes and result.node not in nodes),
+    )
+    if len(sides) < len(newest) or encoded_size(record) > MAX_RUN_BYTES_WITH_DATA:
+        problem = (
+            "needs more results of other steps and nodes than can be stored: run the first step again on all nodes"
+        )
+        raise SpecError([("run", problem)])
+    return record

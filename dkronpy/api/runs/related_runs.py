@@ -1,20 +1,23 @@
-"""Finds the runs that belong to one run of a chain: first up to the runs that began it, then down from those.
+"""Searches the store and the history for the runs that are related to a run: its reruns, and its chain.
 
-A run passes from a note in its parent's record to a trigger, to a record of its own and to the history. The reader
+A run passes from a note in its parent's record to a trigger, to a record of its own and to the history. `read_chain`
 copies the first three from the mirror at one moment and reads the history afterwards, so it can't miss a run."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from msgspec.structs import replace
 
 from dkronpy.api.base.context import ContextUser
-from dkronpy.core.chain_progress import ChainProgress, StepRun
+from dkronpy.api.runs.explain_records import group_by_run
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
+from dkronpy.core.related_runs.chain_progress import ChainProgress, StepRun
+from dkronpy.core.related_runs.reruns import RunSeries
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, TimeNs
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
@@ -22,19 +25,37 @@ from dkronpy.storage.history.contract import ExecutionQuery
 
 MAX_STEPS: Final = 1000
 MAX_SEARCHED_EXECUTIONS: Final = 20_000
-"""How many of the newest executions are searched. The steps share them equally."""
+"""How many of the newest executions are searched. The steps of a chain share them equally."""
 _TRIGGER_DELAYS_NS: Final = (5 * SECOND, MINUTE, HOUR, DAY)
 """If a step has more executions than that, its run is also looked for this long after the end of its parents."""
 
 _Runs = dict[int, StepRun]
 
 
-class ChainReader(ContextUser):
-    async def read(self, name: str, group: int) -> ChainProgress | None:
+class RelatedRunReader(ContextUser):
+    async def read_run(self, name: str, group: int) -> Run | None:
+        executions = await self._executions.of_run(name, group)
+        return Run(executions) if executions else None
+
+    async def read_series(self, name: str, since: TimeNs, limit: int = MAX_SEARCHED_EXECUTIONS) -> RunSeries:
+        runs, _ = await self._read_newest_runs(ExecutionQuery(job=name, since=since), limit)
+        return RunSeries(map(Run, runs))
+
+    async def _read_newest_runs(self, query: ExecutionQuery, limit: int) -> tuple[list[list[Execution]], bool]:
+        """Return the whole runs of the newest `limit` executions, and whether these are all."""
+        executions, are_all = await self._executions.newest(query, limit)
+        runs = group_by_run(executions)
+        if not are_all:  # The limit may have cut the oldest run in two.
+            runs[-1] = await self._executions.of_run(executions[-1].job, executions[-1].group) or runs[-1]
+        return runs, are_all
+
+    # ---- A chain is read up to the runs that began it, and then down from those.
+
+    async def read_chain(self, name: str, group: int) -> ChainProgress | None:
         """Return the chain of this run, or None if there is no such run. It has all steps, whoever may see them.
         Raises HistoryError or StoreError, because an outdated answer could say that the chain has ended."""
         await self._catalog.requests.wait_for_run(name, group)
-        start = await self._read_run(name, group)
+        start = await self._read_step_run(name, group)
         if not (start.executions or start.is_trigger):
             return None
         ancestry: dict[str, StepRun] = {}
@@ -55,21 +76,21 @@ class ChainReader(ContextUser):
             chain.add_step(job, runs.values(), met[step])
         return chain
 
-    async def _read_run(self, name: str, group: int) -> StepRun:
+    async def _read_step_run(self, name: str, group: int) -> StepRun:
         if (trigger := self._mirror.triggers.get((name, group))) is not None:
             return StepRun(name, group, trigger.value.origin, is_trigger=True)
-        executions, _ = await self._executions.newest(ExecutionQuery(job=name, group=group))
-        return _group_runs(executions).get(group, StepRun(name, group))
+        executions = await self._executions.of_run(name, group)
+        return StepRun.of(executions) if executions else StepRun(name, group)
 
     async def _climb(self, run: StepRun, ancestry: dict[str, StepRun]) -> None:
         """Add a run and its ancestors to `ancestry`. A join may have paired runs of different nights: then the parent
         that ended last decides."""
         if run.origin.rerun_of and not run.origin.parents:
-            run = await self._read_run(run.job, run.origin.rerun_of)
+            run = await self._read_step_run(run.job, run.origin.rerun_of)
         ancestry[run.job] = run
         for parent in sorted(run.origin.parents, key=lambda parent: -parent.at):
             if parent.job not in ancestry:
-                await self._climb(await self._read_run(parent.job, parent.group), ancestry)
+                await self._climb(await self._read_step_run(parent.job, parent.group), ancestry)
 
     def _order_steps(self, ancestry: Mapping[str, StepRun]) -> list[str]:
         """Return these jobs and their descendants, each after its parents. The parents of then and of now may form a
@@ -94,10 +115,9 @@ class ChainReader(ContextUser):
         for (name, group), trigger in self._mirror.triggers.items():
             if name in runs:
                 runs[name].append(StepRun(name, group, trigger.value.origin, is_trigger=True))
-        for (name, group), record in self._mirror.run_records.items():
+        for (name, _), record in self._mirror.run_records.items():
             if name in runs:
-                run = _group_runs(record.value.unpack())[group]
-                runs[name].append(replace(run, untriggered=record.value.children))
+                runs[name].append(StepRun.of(record.value.unpack(), record.value.children))
         return runs
 
     async def _search(self, chain: ChainProgress, job: Job, since: TimeNs, limit: int) -> _Runs:
@@ -106,25 +126,13 @@ class ChainReader(ContextUser):
         found: _Runs = {}
         for until in (None, *(max(ends) + delay for delay in _TRIGGER_DELAYS_NS if ends)):
             query = ExecutionQuery(job=job.name, since=since, until=until)
-            executions, are_all = await self._executions.newest(query, limit)
-            runs = {group: run for group, run in _group_runs(executions).items() if chain.includes(run)}
-            if not are_all:
-                chain.is_truncated = True
-                if (cut := executions[-1].group) in runs:
-                    runs[cut] = await self._read_run(job.name, cut)
+            newest, are_all = await self._read_newest_runs(query, limit)
+            runs = {run.group: run for run in map(StepRun.of, newest) if chain.includes(run)}
+            chain.is_truncated |= not are_all
             found |= runs
             if are_all if until is None else runs:
                 break
         return found
-
-
-def _group_runs(executions: Iterable[Execution]) -> _Runs:
-    groups: dict[int, list[Execution]] = {}
-    for execution in executions:
-        groups.setdefault(execution.group, []).append(execution)
-    return {
-        group: StepRun(run[0].job, group, run[0].origin or TriggerOrigin(), tuple(run)) for group, run in groups.items()
-    }
 
 
 def _with_earlier_attempts(in_store: StepRun, in_history: StepRun | None) -> StepRun:

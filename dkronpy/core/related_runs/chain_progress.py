@@ -13,7 +13,7 @@ import msgspec
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, ParentRun, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, TriggerOrigin
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -53,6 +53,7 @@ class ChainState(StrEnum):
 
 _ACTIVE: Final = (StepState.RUNNING, StepState.WAITING)
 _OPEN: Final = (*_ACTIVE, StepState.WAITING_FOR_PARENT)
+_INTENDED_SKIPS: Final = (Reason.DISABLED, Reason.SHADOW, Reason.EXCLUDED)
 
 
 class StepRun(msgspec.Struct, frozen=True):
@@ -65,6 +66,11 @@ class StepRun(msgspec.Struct, frozen=True):
     is_trigger: bool = False
     untriggered: tuple[str, ...] = ()
     """The dependent jobs that the leader has yet to trigger."""
+
+    @classmethod
+    def of(cls, executions: Sequence[Execution], untriggered: tuple[str, ...] = ()) -> StepRun:
+        first = executions[0]
+        return cls(first.job, first.group, first.origin or TriggerOrigin(), tuple(executions), untriggered=untriggered)
 
     @property
     def key(self) -> tuple[str, int]:
@@ -106,9 +112,15 @@ class ChainStep(msgspec.Struct, frozen=True):
     is_due: bool = False
     """Whether the leader is about to trigger it."""
 
+    @property
+    def is_switched_off(self) -> bool:
+        """Whether this is a later step that was skipped because its own definition says so."""
+        reasons = {execution.reason for run in self.runs for execution in run.executions}
+        return bool(self.parents and reasons) and reasons.issubset(_INTENDED_SKIPS)
+
 
 def chain_state(steps: Collection[ChainStep]) -> ChainState:
-    states = {step.state for step in steps}
+    states = {step.state for step in steps if not step.is_switched_off}
     replaced = (run for step in steps for run in step.earlier_runs)
     is_busy = any(run.state in _ACTIVE or run.untriggered for run in replaced) or any(step.is_due for step in steps)
     if StepState.RUNNING in states or is_busy:
