@@ -54,8 +54,9 @@ def _create_executor(dispatch: Dispatch) -> AnyExecutor:
             raise Failed(str(error)) from error
     overrides = {name: fill_placeholders(text, dispatch.secrets) for name, text in dispatch.overrides.items()}
     job_env = cast("dict[str, str]", getattr(options, "env", {}))
-    start_time = format_epoch_seconds(time.time_ns())
-    env = {**dispatch.chain_env, **dispatch.env, "START_TIME": start_time, **job_env, **overrides}
+    env = {**dispatch.env, "START_TIME": format_epoch_seconds(time.time_ns()), **job_env, **overrides}
+    # These come last, because an SSH server only takes the first 128 variables.
+    env |= {name: value for name, value in dispatch.chain_env.items() if name not in env}
     run_id = execution_id(dispatch.group, dispatch.attempt, dispatch.node)
     return executor(options, Context(dispatch.job, run_id, dispatch.node, env, overrides))
 

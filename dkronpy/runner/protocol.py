@@ -77,6 +77,9 @@ class RunnerStart(msgspec.Struct, frozen=True, tag="start", array_like=True):
 
     call: int
     orders: list[Dispatch]
+    knows_scripts: bool = False
+    """Whether the agent checks `script` and `env_file` against the node's limits. Up to 0.3.0 it doesn't, and yet it
+    starts a newer runner if the package was replaced under it."""
 
 
 class RunnerKill(msgspec.Struct, frozen=True, tag="kill", array_like=True):
@@ -247,7 +250,8 @@ class RunnerConnection:
 
     async def start(self, dispatches: Sequence[Dispatch]) -> dict[ExecutionKey, str]:
         """Start executions. Wait until the dispatches are on the disk, and return the reasons for the rejected keys."""
-        return dict((await self._call(RunnerStart(next(self._call_ids), list(dispatches)))).rejected)
+        reply = await self._call(RunnerStart(next(self._call_ids), list(dispatches), knows_scripts=True))
+        return dict(reply.rejected)
 
     async def kill(self, key: ExecutionKey, *, force: bool) -> bool:
         """End an execution. Returns whether it was running."""

@@ -1,8 +1,8 @@
 """The files that a `shell` job has while it runs: its script, `$PARENTS_FILE` and `$RETURN_DATA_FILE`.
 
 Most executions need nothing but a path for their result: `files/<execution>` in the spool, which only the job creates.
-For the others, that path is a link to a directory with their files. Other users can't enter the spool, so for a job
-with `su` the directory is in /tmp. It stays the runner's, and only the files belong to the user."""
+For the others, that path is a link to a directory with their files. Other users can't enter the spool, so for their
+jobs the directory is in /tmp. It stays the runner's, and only the files belong to the user."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ import shutil
 import stat
 from collections.abc import Collection, Set
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from typing import Final
 
@@ -35,6 +36,8 @@ class RunFiles:
     def __init__(self, spool: Spool) -> None:
         self._root = f"{spool.path}/files"
         self._prefix = f"dkron-{spool.id}-"
+        self._directories: dict[str, str] = {}
+        """The directory of each running execution. Its path stays taken even if a cleaner of /tmp deletes it."""
 
     def create(
         self, dispatch: Dispatch, script: Script | None, account: UnixAccount | None, drives: Set[str]
@@ -44,17 +47,20 @@ class RunFiles:
         if not os.access(self._root, os.F_OK):  # not in the constructor: a runner must also start on a full disk
             os.makedirs(self._root, 0o700, exist_ok=True)
         name = spool_name(dispatch.key)
+        if account is not None and account.uid == os.geteuid():
+            account = None
         if not (script or dispatch.parents or account):
             return {"RETURN_DATA_FILE": f"{self._root}/{name}"}, ""
         base = _find_temporary_directory(drives) if account else self._root
         # A script's path repeats from run to run, because uv keeps one environment for each path.
         label = os.path.basename(dispatch.job)[:40] if script else name
-        directory = _make_numbered_directory(f"{base}/{self._prefix}{label}")
+        directory = _make_numbered_directory(f"{base}/{self._prefix}{label}", set(self._directories.values()))
         try:
             os.symlink(directory, f"{self._root}/{name}")
         except OSError:
             os.rmdir(directory)
             raise
+        self._directories[name] = directory
         os.chmod(directory, 0o711)
         variables = {"RETURN_DATA_FILE": _write(f"{directory}/{name}", b"", 0o600, account)}
         if dispatch.parents:
@@ -69,6 +75,7 @@ class RunFiles:
         return read_result_file(Path(self._find_directory(name) or self._root, name))
 
     def remove(self, name: str) -> None:
+        self._directories.pop(name, None)
         directory = self._find_directory(name)
         try:
             os.unlink(f"{self._root}/{name}")  # first, because the next run may get the same directory
@@ -88,32 +95,28 @@ class RunFiles:
         """Return an execution's directory, or "". Once /tmp was emptied, somebody else may have taken its name."""
         try:
             directory = os.readlink(f"{self._root}/{name}")
-            is_ours = (
-                os.path.basename(directory).startswith(self._prefix) and os.lstat(directory).st_uid == os.geteuid()
-            )
+            owner = os.lstat(directory).st_uid
         except OSError:  # it has none
             return ""
-        return directory if is_ours else ""
+        return directory if owner == os.geteuid() and os.path.basename(directory).startswith(self._prefix) else ""
 
 
 def _find_temporary_directory(drives: Set[str]) -> str:
     """Return a local directory that the runner can write to, and every user can reach. Raises OSError."""
     for path in map(Path, (os.environ.get("TMPDIR", ""), *_TEMPORARY_DIRECTORIES)):
         is_writable = path.is_absolute() and not touches_drive(drives, str(path)) and os.access(path, os.W_OK)
-        if is_writable and all(each.stat().st_mode & stat.S_IXOTH for each in (path, *path.parents)):
+        has_room = is_writable and shutil.disk_usage(path).free
+        if has_room and all(each.stat().st_mode & stat.S_IXOTH for each in (path, *path.parents)):
             return str(path)
-    raise OSError(errno.EROFS, "/tmp is not writable: give the agent a TMPDIR that all users can enter")
+    raise OSError(errno.EROFS, "/tmp is full or read-only: give the agent a TMPDIR that all users can enter")
 
 
-def _make_numbered_directory(stem: str) -> str:
-    number = 1
+def _make_numbered_directory(stem: str, taken: Set[str]) -> str:
+    paths = (path for number in count(1) if (path := f"{stem}-{number}") not in taken)
     while True:
-        try:
-            os.mkdir(path := f"{stem}-{number}", 0o700)
-        except FileExistsError:
-            number += 1
-        else:
-            return path
+        with suppress(FileExistsError):
+            os.mkdir(directory := next(paths), 0o700)
+            return directory
 
 
 def _write(path: str, content: bytes, mode: int, account: UnixAccount | None) -> str:

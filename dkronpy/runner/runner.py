@@ -137,6 +137,10 @@ class Runner:
         return statuses
 
     async def _start(self, agent: MessageSocket, message: RunnerStart) -> None:
+        for dispatch in message.orders:
+            if not message.knows_scripts and dispatch.executor == "shell":
+                dispatch.config.pop("script", None)
+                dispatch.config.pop("env_file", None)
         if self._shutting_down:
             rejected = [(dispatch.key, protocol.SHUTTING_DOWN_REASON) for dispatch in message.orders]
         else:

@@ -120,7 +120,10 @@ class Launcher:
         if dispatch.executor == SHELL_DESCRIPTION.name:
             paths, script_path = self._create_files(config, dispatch, login.account, drives)
             env |= paths | dispatch.chain_env
-            env.setdefault("PYTHONUNBUFFERED", "1")  # or a signal would end Python with its last prints in a buffer
+            # A signal would end Python with its last prints in a buffer. But printing is much slower without one, so
+            # commands with `clean_env`, such as those imported from cron, keep it.
+            if config.script or not config.clean_env:
+                env.setdefault("PYTHONUNBUFFERED", "1")
             if script_path:
                 config = msgspec.structs.replace(config, argv=(*config.argv, script_path))
         if login.file_variables:

@@ -17,7 +17,7 @@ _VALUE_PATTERN: Final = re.compile(
         ) [^\S\n]* (?:\#.*)? $""",
     re.VERBOSE | re.MULTILINE,
 )
-_REFERENCE: Final = r"\$\{(?P<name>\w+)(?::-(?P<default>[^{}]*))?\}|\$(?P<plain>[A-Z_][A-Z0-9_]+)\b"
+_REFERENCE: Final = r"\$\{(?P<name>\w+)(?::-(?P<default>[^{}]*))?\}|\$(?P<plain>[A-Za-z]\w*)|\$\{"
 _BARE_PATTERN: Final = re.compile(rf"\\(?P<escaped>[\n$])|{_REFERENCE}")
 _DOUBLE_QUOTED_PATTERN: Final = re.compile(rf"""\\(?P<escaped>[\n$`"\\nrt])|{_REFERENCE}""")
 _ESCAPES: Final = {"\n": "", "n": "\n", "r": "\r", "t": "\t"}
@@ -33,12 +33,16 @@ def parse_env_file(text: str, inherited: Mapping[str, str]) -> dict[str, str]:
         if escaped := match["escaped"]:
             return _ESCAPES.get(escaped, escaped)
         name = match["name"] or match["plain"]
+        if name is None:
+            raise ValueError(
+                "has a ${ that is not ${NAME} or ${NAME:-default}: write one of these, or use single quotes"
+            )
         value = variables.get(name, inherited.get(name))
         inserted_chars += len(value or "")
         if inserted_chars > MAX_ENV_FILE_BYTES:
             raise ValueError("makes the variables too large: refer to fewer others")
         if match["default"] is not None:
-            return value or match["default"]
+            return value or match.re.sub(expand, match["default"])
         if value is None and match["name"]:
             raise ValueError("refers to a variable that is not set: set it, or put the value in single quotes")
         return match[0] if value is None else value  # Such a `$` is probably part of a password.

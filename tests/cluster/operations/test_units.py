@@ -43,7 +43,7 @@ install -d -m 750 -g reports /var/reports
 install -m 700 -o team-a /bin/pwd /var/team-a/where
 install -d /opt/dkron/bin /var/drive
 mount -t proc proc /var/drive  # the runner takes it for a network drive
-printf '#!/bin/sh\\nexec {sys.executable} -P -m dkronpy "$@"\\n' >/opt/dkron/bin/dkron
+printf '#!/bin/sh\\nPYTHONPATH={ROOT} exec {sys.executable} -P -m dkronpy "$@"\\n' >/opt/dkron/bin/dkron
 chmod 755 /opt/dkron/bin/dkron
 install -m 4755 /usr/bin/setpriv /opt/like-sudo
 """
@@ -200,6 +200,21 @@ def test_a_run_of_another_user_outlives_the_agent_and_the_runner(machine: Machin
     machine.call("POST", f"/v1/jobs/long/executions/{run['id']}/kill")
     run = machine.ended("long")
     assert (run["state"], run["output"].splitlines()[:3]) == ("killed", ["before", "***", "***"])
+
+
+def test_a_script_of_another_user_outlives_the_agent_and_leaves_only_its_result(machine: Machine) -> None:
+    machine.sh("echo WORD=hello >/var/team-b/env")
+    script = """#!/bin/bash
+        dirname "$0"; touch ~/began
+        until [[ -e ~/go ]]; do sleep 0.1; done
+        test -r "$0" && echo "word=$WORD" >>"$RETURN_DATA_FILE"
+    """
+    machine.start("script", "", script=script, su="team-b", env_file="/var/team-b/env")
+    machine.wait_for("test -e /var/team-b/began")
+    machine.sh("systemctl restart dkron-server; touch /var/team-b/go")
+    run = machine.ended("script")
+    assert (run["success"], run["return_data"]) == (True, {"word": "hello"})
+    machine.sh(f"test ! -e {run['output']}")
 
 
 def test_the_server_may_write_its_acts_to_var_log(machine: Machine) -> None:

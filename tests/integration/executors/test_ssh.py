@@ -11,7 +11,9 @@ from pathlib import Path
 import asyncssh
 import pytest
 
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.executors import Context, Failed
+from dkronpy.executors.__main__ import _create_executor
 from dkronpy.executors.ssh.executor import Ssh
 from dkronpy.executors.ssh.options import SshOptions
 from tests.support.executors.sshd import Sshd
@@ -74,6 +76,15 @@ async def test_the_command_gets_the_variables(capsysbinary):
     env = {"A": "it's\n$HOME `id` Á", "JOB_NAME": "a b"}
     assert await run('printf %s "$A$JOB_NAME"', env) == 0
     assert capsysbinary.readouterr().out.decode() == env["A"] + "a b"
+
+
+async def test_the_parents_variables_come_after_the_jobs_own(capsysbinary):
+    config = {"host": "a@127.0.0.1", "command": "true", "env": "PARENT_JOB=own"}
+    chain_env = {"PARENT_DATA": '{"a":"$b"}', "PARENT_JOB": "first"}
+    env = _create_executor(Dispatch("job", 1, 1, "node", "ssh", config, chain_env=chain_env)).context.env
+    assert list(env)[-1] == "PARENT_DATA"
+    assert await run('printf %s "$PARENT_JOB $PARENT_DATA"', env) == 0
+    assert capsysbinary.readouterr().out == b'own {"a":"$b"}'
 
 
 async def test_variables_are_not_in_the_list_of_processes(capsysbinary):

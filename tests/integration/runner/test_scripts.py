@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import os
+import shutil
 import sys
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.model.runs.trial import trial_name
+from dkronpy.runner.protocol import RunnerStart
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support.waiting import eventually
 
@@ -62,7 +64,7 @@ async def test_a_missing_interpreter_is_named(agent: Agent, line: str) -> None:
 async def test_a_killed_python_keeps_its_prints(agent: Agent, tmp_path: Path) -> None:
     ready = tmp_path / "ready"
     code = f"import os, time; print(42); os.mkdir('{ready}'); time.sleep(60)"
-    key = await agent.start(f'exec {sys.executable} -c "{code}"', clean_env="true")
+    key = await agent.start(f'exec {sys.executable} -c "{code}"')
     await eventually(ready.exists)
     await agent.runner.kill(key)
     assert (await agent.end(key)).tail.startswith(b"42\n")
@@ -146,3 +148,36 @@ async def test_a_trial_leaves_no_directory(agent: Agent) -> None:
     await agent.runner.start([order])
     assert (await agent.end(order.key)).data == "1"
     await eventually(lambda: not os.listdir(agent.spool.parent / "runs"))
+
+
+async def test_an_imported_command_keeps_pythons_buffer(agent: Agent) -> None:
+    line = "echo $PYTHONUNBUFFERED"
+    assert (await agent.run(line, clean_env="true")).tail == b"\n"
+    assert (await agent.run(script=line, clean_env="true")).tail == b"1\n"
+    assert (await agent.run(line, env="PYTHONUNBUFFERED=")).tail == b"\n"
+
+
+async def test_an_old_agent_starts_nothing_that_it_could_not_check(agent: Agent, tmp_path: Path) -> None:
+    (tmp_path / "env").write_text("FROM_FILE=1\n")
+    script = agent.order(script="true")
+    command = agent.order("echo $FROM_FILE", env_file=str(tmp_path / "env"))
+    await agent.runner._own._call(RunnerStart(1000, [script, command]))
+    assert (await agent.end(script.key)).started is None
+    assert (await agent.end(command.key)).tail == b"\n"
+
+
+async def test_su_to_the_agents_own_user_needs_no_temporary_directory(agent: Agent) -> None:
+    ended = await agent.run("echo $RETURN_DATA_FILE", su=str(os.geteuid()))
+    assert ended.tail.startswith(bytes(agent.spool))
+
+
+async def test_a_run_whose_directory_was_cleaned_away_spares_the_next_runs(agent: Agent) -> None:
+    first = await agent.start(script=f"touch {agent.spool}/began; read go < {fifo(agent, 'first')}")
+    await eventually((agent.spool / "began").exists)
+    (directory,) = (agent.spool / "files").glob("dkron-*")
+    shutil.rmtree(directory)
+    second = await agent.start(script=f'echo a=1 > "$RETURN_DATA_FILE"; read go < {fifo(agent)}')
+    with (agent.spool / "fifo").open("w"):  # returns once the second has written its result
+        release(agent, "first")
+        await agent.end(first)
+    assert (await agent.end(second)).data == '{"a":"1"}'

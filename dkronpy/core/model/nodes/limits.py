@@ -108,9 +108,9 @@ class NodeLimits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def checked_options(self) -> Sequence[str]:
-        """The options of a job that `refusal` reads."""
+        """The options of a job whose values `refusal` compares."""
         options = () if self.users is None else ("su",)
-        return options if self.commands is None else (*options, *_COMMAND_OPTIONS, "script", "env_file")
+        return options if self.commands is None else (*options, *_COMMAND_OPTIONS)
 
     def refusal(self, executor: str, config: Mapping[str, str]) -> str:
         """Return why the node would refuse every run of a job. This leaves out what only the node can check: numeric

@@ -19,6 +19,8 @@ from dkronpy.core.values.env_file import parse_env_file
         ("A='$HOME\n\\n # it'\\''s' # c", "$HOME\n\\n # it's"),
         ('A="a\\n\\"b\\" \\$HOME\nc"', 'a\n"b" $HOME\nc'),
         ("A=1\nA=${A}:$HOME:${NO:-2}", "1:/home:2"),
+        ("dir=/srv\nB=b\nA=$dir/$B", "/srv/b"),
+        ("A=${NO:-$HOME/a}", "/home/a"),
         ("A=pa$$word$XY", "pa$$word$XY"),
     ],
 )
@@ -26,7 +28,10 @@ def test_values(text: str, value: str) -> None:
     assert parse_env_file(text, {"HOME": "/home"})["A"] == value
 
 
-@pytest.mark.parametrize("line", ["hunter", "A: hunter", 'A="hunter', "A='a'hunter", "A=“hunter”", "A=${hunter}"])
+@pytest.mark.parametrize(
+    "line",
+    ["hunter", "A: hunter", 'A="hunter', "A='a'hunter", "A=“hunter”", "A=${hunter}", "A=${B:?hunter}", "A=${NO:-${B}}"],
+)
 def test_errors_name_the_line_but_no_value(line: str) -> None:
     with pytest.raises(ValueError, match="line 4 ") as error:
         parse_env_file(f"B='1\n2'\n\n{line}\n", {})
