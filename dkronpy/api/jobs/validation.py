@@ -235,8 +235,8 @@ def find_warnings(job: Job) -> list[tuple[str, str]]:
         plain = _PLAIN_CHARACTERS.get(character, "blanks")
         message = f"contains {character!r}, which programs don't understand: write plain {plain}"
         warnings.append(("executor_config.command", message))
-    if job.executor == SHELL_DESCRIPTION.name:
-        warnings += script_warnings(config)
+    if job.executor == SHELL_DESCRIPTION.name and (about_script := script_warnings(config)):
+        return warnings + about_script  # without the advice to set `shell`, which would mislead
     runs_without_shell = job.executor == SHELL_DESCRIPTION.name and not parse_boolean(config.get("shell") or "false")
     if runs_without_shell and (syntax := find_shell_syntax(command)):
         warnings.append(("executor_config.command", shell_syntax_warning(syntax)))

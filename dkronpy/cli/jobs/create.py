@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from argparse import Namespace
 from collections.abc import Sequence
@@ -42,6 +43,8 @@ _OPTIONS_BY_FIELD: Final = {
     "shadow": "--shadow",
 }
 """Translates the fields in the server's errors back to options. The first matching prefix counts."""
+_PASTED_SCRIPT_PATTERN: Final = re.compile(r"#!(?!.*\bsh\b).+\n")
+"""The first line of a text that asks for another interpreter than the one of commands."""
 _HELP_DETAILS: Final = """\
 The command runs as in a crontab, through /bin/sh. A script is read here, stored
 with the job, and run on the node as its #! line says. A job without --schedule
@@ -165,15 +168,18 @@ def _get_option_types(executor: Executor | None) -> dict[str, str]:
 
 def _build_definition(arguments: Namespace, options: dict[str, str], env: dict[str, str]) -> dict[str, Any]:
     """Build the job from the arguments. `options` and `env` are --option and --env, with each @FILE resolved."""
+    script = None if arguments.script is None else read_script(arguments.script)
+    if arguments.executor == "shell" and _PASTED_SCRIPT_PATTERN.match(arguments.command or ""):
+        script = arguments.command
     given = {
         "name": arguments.name,
         "schedule": arguments.schedule or (None if arguments.after else "@manually"),
         "depends_on": arguments.after,
         "timezone": arguments.timezone,
         "executor": arguments.executor,
-        "executor_config.command": arguments.command,
-        "executor_config.script": None if arguments.script is None else read_script(arguments.script),
-        "executor_config.shell": "true" if arguments.executor == "shell" and arguments.script is None else None,
+        "executor_config.command": None if script else arguments.command,
+        "executor_config.script": script,
+        "executor_config.shell": "true" if arguments.executor == "shell" and not script else None,
         "executor_config.env_file": arguments.env_file,
         "executor_config.env": env or None,
         "executor_config.timeout": arguments.timeout,

@@ -58,7 +58,7 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
     with EditedFile(context, name, to_yaml(get_editable_fields(job))) as draft:
         while draft.edit(remarks):
             try:
-                change = _save_job(context, name, draft.text, etag)
+                change = _write_job(context, _parse_job(name, draft.text), etag)
             except InvalidJobError as error:
                 remarks = ("The job was not changed:", *(f"  {line}" for line in str(error).splitlines()))
             except Conflict:
@@ -80,6 +80,8 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
 
 def _replace_script(context: CommandContext, job: Job, etag: str, script: str) -> None:
     """Make the job run this script instead of its script or command."""
+    if job["executor"] not in ("shell", ""):
+        raise UsageError(f"--script: job {job['name']} has the executor {job['executor']}, but only shell runs scripts")
     config = {option: text for option, text in job["executor_config"].items() if option not in ("command", "shell")}
     changed = {**get_editable_fields(job), "executor_config": {**config, "script": script}}
     try:
@@ -104,9 +106,8 @@ def get_editable_fields(job: Job) -> dict[str, Any]:
     return {field: value for field, value in editable.items() if value is not None and value != defaults.get(field)}
 
 
-def _save_job(context: CommandContext, name: str, text: str, etag: str) -> Applied:
-    """Save the edited YAML text, and return what has changed. Raises InvalidJobError, or Conflict if the stored job no
-    longer matches `etag`."""
+def _parse_job(name: str, text: str) -> dict[str, Any]:
+    """Return the job in the user's text, with the script that it names. Raises InvalidJobError."""
     from dkronpy.util.files.documents import floats_to_text, parse_single_document
 
     try:
@@ -118,13 +119,13 @@ def _save_job(context: CommandContext, name: str, text: str, etag: str) -> Appli
     if job.get("name") != name:
         raise InvalidJobError([("name", f"must be {name}: jobs can't be renamed")])
     try:
-        job = embed_script(floats_to_text(job), "")
+        return embed_script(floats_to_text(job), "")
     except UsageError as error:
         raise InvalidJobError([("", str(error))]) from error
-    return _write_job(context, job, etag)
 
 
 def _write_job(context: CommandContext, job: dict[str, Any], etag: str) -> Applied:
+    """Raises InvalidJobError, or Conflict if the stored job no longer has this `etag`."""
     change = check_job(context, job)
     if "problem" in change:
         raise InvalidJobError([("", change["problem"])])
@@ -140,7 +141,6 @@ def _merge_text(before: Job, text: str, current: Job) -> tuple[str, list[str]]:
     """Return the user's YAML text with the changes from `before` to `current`, and the fields that both have changed.
     These keep the user's value."""
     from dkronpy.cli.base.yaml_output import to_yaml
-    from dkronpy.util.files.documents import floats_to_text, parse_single_document
 
     clashes: list[str] = []
 
@@ -157,7 +157,7 @@ def _merge_text(before: Job, text: str, current: Job) -> tuple[str, list[str]]:
         merged = {key: merge((*path, str(key)), *(side.get(key) for side in sides)) for key in sides[1] | sides[2]}
         return {key: value for key, value in merged.items() if value is not None}
 
-    edited = floats_to_text(parse_single_document(text))
+    edited = _parse_job(before["name"], text)
     return to_yaml(merge((), get_editable_fields(before), edited, get_editable_fields(current))), clashes
 
 

@@ -33,9 +33,8 @@ def expand_script(job: dict[str, Any]) -> dict[str, Any]:
     if job.get("script", "") is None:
         job = {field: value for field, value in job.items() if field != "script"}
     job = nest_script(job)
-    if job.get("executor") or not isinstance(config := job.get("executor_config"), dict):
-        return job
-    return {**job, "executor": "shell"} if _script_option(config) else job
+    has_script = isinstance(config := job.get("executor_config"), dict) and _script_option(config)
+    return {**job, "executor": "shell"} if has_script and not job.get("executor") else job
 
 
 def _script_option(config: Mapping[str, object]) -> str:

@@ -236,3 +236,30 @@ def test_without_an_editor(dkron: Dkron, monkeypatch: pytest.MonkeyPatch) -> Non
     result = dkron("job", "edit", "a")
     assert result.code == 2
     assert mentions(result.err, "no editor…EDITOR")
+
+
+@pytest.mark.parametrize("edit", [replacing("date", "uptime"), lambda text: f"{text}script: uptime\n"])
+def test_two_changes_of_a_script_are_pointed_out(
+    dkron: Dkron, server: FakeServer, editing: Editing, edit: Edit
+) -> None:
+    def store(script: str) -> None:
+        server.on(
+            "GET", "/v1/jobs/a", Answer(make_job("a", executor_config={"script": script}), headers={"ETag": '"1"'})
+        )
+
+    def put(_: Any) -> Any:
+        store("whoami")
+        return problem(412, "the job has changed")
+
+    store("date")
+    server.on("GET", "/v1/jobs/a/changes", [])
+    server.on("PUT", "/v1/jobs/a", put)
+    opened = editing(edit, same)
+    assert dkron("job", "edit", "a").code == 1
+    assert mentions(opened[1], "+ whoami…both changed executor_config.script")
+
+
+def test_only_a_shell_job_takes_a_script(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/jobs/a", Answer(make_job("a", executor="external"), headers={"ETag": '"1"'}))
+    assert dkron("job", "edit", "a", "--script", __file__).code == 2
+    assert not server.seen("PUT")

@@ -48,3 +48,10 @@ def test_a_file_that_is_no_script_is_refused(dkron: Dkron, file: Path, content: 
     result = dkron("job", "create", "a", "--script", str(file))
     assert result.code == 2
     assert text in result.err
+
+
+@pytest.mark.usefixtures("file")
+@pytest.mark.parametrize(("line", "options"), [("#!/bin/bash", ["script"]), ("#!/bin/sh", ["command", "shell"])])
+def test_a_pasted_script_gets_its_interpreter(dkron: Dkron, server: FakeServer, line: str, options: list[str]) -> None:
+    assert dkron("job", "create", "a", "--command", f"{line}\ndate", "--dry-run").code == 0
+    assert list(server.seen("POST")[0].body["jobs"][0]["executor_config"]) == options
