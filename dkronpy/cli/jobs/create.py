@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
+from dkronpy.cli.base.output import format_pairs
 from dkronpy.cli.base.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_relative
 from dkronpy.cli.jobs.apply import InvalidJobError, check_job, print_changes
@@ -132,6 +133,7 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
         for secret, new in files.secrets.items():
             context.note(f"dkron: {new.option} would be in the secret {secret}")
         return
+    parents = _fetch_parents(context, arguments.after or ())
     try:
         with files.store_with_rollback():
             created = context.client.put_job(job, create=True)
@@ -141,12 +143,30 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
     if executor is not None and not executor["nodes"]:
         context.note(f"dkron: warning: no node can run {executor['name']} now: docs/executors.md says what it needs")
     shadow = created.get("shadow")
-    hint = f"Let it run: dkron job shadow {name} --off" if shadow else f"Run it now: dkron job run {name} --follow"
+    hint = f"Let it run: dkron job shadow {name} --off" if shadow else _describe_how_to_run(name, parents)
     secrets = "".join(f"{new.option} is in the secret {secret}.\n" for secret, new in files.secrets.items())
     message = f"Created job {name}{' as a shadow' if shadow else ''}. {next_run}\n{secrets}{hint}"
     context.output.print_result(created, message)
     for warning in preview.get("warnings", ()):
         context.warn(f"warning: {_find_option(warning['field'])}: {warning['message']}")
+    if not created["tags"] and (tagged := next((parent for parent in parents if parent["tags"]), None)):
+        problem = f"{name} runs on every node, but {tagged['name']} only on those with {format_pairs(tagged['tags'])}"
+        context.warn(f"warning: --tag: {problem}. If they share files, give it the same tags: dkron job edit {name}")
+
+
+def _fetch_parents(context: CommandContext, names: Sequence[str]) -> list[Job]:
+    try:
+        return [context.client.job(name) for name in names]
+    except NotFound:  # They are only needed for hints.
+        return []
+
+
+def _describe_how_to_run(name: str, parents: Sequence[Job]) -> str:
+    if not parents:
+        return f"Run it now: dkron job run {name} --follow"
+    first, *others = parents
+    start = "FIRST-STEP" if others or first["parent_job"] or first.get("depends_on") else first["name"]
+    return f"Run its chain now: dkron job run {start} --follow --chain"
 
 
 def _fetch_executor(context: CommandContext, name: str) -> Executor | None:
