@@ -169,6 +169,10 @@ class RerunRoutes(ContextResource, tag="jobs"):
             if is_failing(step, failure.group if failure else 0) and not is_failing(name):
                 fix = f'use "dkron job rerun {step}", or name a run of {name}'
                 raise RerunError("run", f"the step that has failed is {step}, not {name}: {fix}")
+        if failure is None and is_failing(name):  # A standby copies the job's status, but not its history.
+            raise RerunError(
+                "run", f"the history has no failure of job {name!r} to repeat: name a run, or use a backfill"
+            )
         if failure is None:
             raise RerunError("run", f"job {name!r} has no recent failure to make up for: name the run to repeat")
         return failure

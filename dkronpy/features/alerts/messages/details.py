@@ -49,8 +49,8 @@ def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Ite
         if blocker := _blocking_job(job):
             rows.append(("To see why", f"dkron job explain {blocker}"))
         if _can_rerun_help(job, execution):
-            command = f"dkron job rerun {subject.name}" if execution is None else rerun_command(execution)
-            rows.append(("To run it again", command))
+            failed = _execution_to_repeat(job, execution)
+            rows.append(("To run it again", rerun_command(failed) if failed else f"dkron job rerun {subject.name}"))
         if job.can_be_acknowledged:
             rows += mute_commands(subject.name)
         yield MessageSection(facts=tuple(rows))
@@ -311,7 +311,7 @@ def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
     if job.acknowledge_url:
         yield MessageLink("Acknowledge", job.acknowledge_url)
     if _can_rerun_help(job, execution):
-        run = "" if execution is None else f"&run={execution.group}"
+        run = f"&run={failed.group}" if (failed := _execution_to_repeat(job, execution)) else ""
         yield MessageLink("Run it again", f"{page}?dialog=rerun{run}")
     if job.can_be_acknowledged:
         yield MessageLink("Silence", f"{page}?dialog=silence")
@@ -336,6 +336,11 @@ def _can_rerun_help(job: SubjectFacts, execution: Execution | None) -> bool:
     if execution is None:
         return job.outage.problem in (OutageKind.FAILED, OutageKind.MISSED) and not job.outage.blocked_by
     return execution.state.is_final and execution.reason not in (Reason.OVERLAP, Reason.QUEUE_FULL)
+
+
+def _execution_to_repeat(job: SubjectFacts, execution: Execution | None) -> Execution | None:
+    """Return None to let the server pick the run, if a user has only tried the job after a scheduled run failed."""
+    return None if execution is not None and execution.chain.by_hand and not job.outage.by_hand else execution
 
 
 def job_url(facts: MessageFacts, job: SubjectFacts | None) -> str:

@@ -238,3 +238,9 @@ async def test_the_other_steps_point_to_the_one_that_failed(
     await signed_in.role("mine", level="runner", jobs=["job1"])
     ann = await signed_in.token("ann", "mine")
     assert "middle" not in await (await ann.post(NEWEST)).text()
+
+
+async def test_a_failure_from_before_a_standby_took_over_needs_a_backfill(node: ApiNode, api: TestClient) -> None:
+    await prepare(node, api)
+    await node.state("job1", status=JobStatus.FAILED, status_group=NIGHT)
+    assert "backfill" in await problem(await api.post(NEWEST), 409)

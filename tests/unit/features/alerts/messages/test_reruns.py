@@ -33,3 +33,12 @@ async def test_several_missed_runs_are_not_run_for_now() -> None:
     await world.history.write([Execution("x", DUE, state=ExecutionState.MISSED, fire=DUE, last=NOW, count=2)], [])
     assert f"?dialog=rerun&run={DUE}" in await world.text(failed("x"))
     assert "dkron job backfill x --from" in await world.text(failed("x"), url="")
+
+
+async def test_a_message_does_not_offer_to_repeat_a_try_instead_of_the_failed_night() -> None:
+    world = World()
+    world.job("x")
+    await world.history.write([Execution("x", DUE, 1, "db1", ExecutionState.FAILED, trigger=Trigger.MANUAL)], [])
+    assert "dkron job rerun x\n" in await world.text(failed("x"), url="")
+    assert "?dialog=rerun\n" in await world.text(failed("x"))
+    assert f"dkron job rerun x {DUE}" in await world.text(failed("x", by_hand=True), url="")

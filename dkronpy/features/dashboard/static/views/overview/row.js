@@ -30,6 +30,8 @@ export function Again({ one: { job, run, external }, runs, allowed }) {
   if (!allowed || external || connection.value === 'lost') return null;
   const repeatable = run?.count === 1; // unless it is no longer kept, or stands for several that did not start
   const label = repeatable ? 'Run again' : 'Run now';
-  const start = () => (repeatable ? runAgain({ job_name: job, run_id: run.id.split('-')[0] }) : runJob(job));
+  // The newest failure may be a try by hand, so the server picks the run whose work is missing.
+  const id = ['failed', 'timed_out'].includes(run?.state) ? undefined : run?.id.split('-')[0];
+  const start = () => (repeatable ? runAgain({ job_name: job, run_id: id }) : runJob(job));
   return html`<button type="button" class="button again" aria-label="${label}: ${job}" onClick=${start}>${label}</button>`;
 }
