@@ -14,7 +14,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.records import MAX_BACKFILL_FIRES, Backfill, BackfillPolicy, BackfillProgress
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, Trigger, TriggerOrigin
-from dkronpy.core.planner.chains import find_reachable
+from dkronpy.core.planner.chains import find_steps
 from dkronpy.core.planner.dependents import runs_under_way
 from dkronpy.core.planner.missing_nodes import find_nodes
 from dkronpy.core.planner.run import Run
@@ -204,22 +204,18 @@ def is_backfill_in_flight(execution: Execution) -> bool:
 def _waits_for_dependents(scheduler: SchedulerState, name: str, backfill: Backfill, fire: TimeNs) -> bool:
     """Return whether the later steps have to catch up first. Otherwise runs would pile up in front of a slow step, or
     of one that also needs the runs of a slower backfill."""
-
-    def steps_from(first: str) -> set[str]:
-        return find_reachable(first, lambda job: scheduler.dependents.get(job, ()))
-
-    later = steps_from(name) - {name}
-    unfinished = {run.chain.time for run in runs_under_way(scheduler, {name, *later}) if run.chain.backfill == name}
+    steps = find_steps(name, scheduler.dependents)
+    unfinished = {run.chain.time for run in runs_under_way(scheduler, steps) if run.chain.backfill == name}
     if len(unfinished) > backfill.parallel:
         return True
     for other, theirs in scheduler.backfills.items():
         started = backfill_progress(theirs, scheduler.state(other)).started
-        if other != name and not theirs.cancelled and started < len(theirs.fires) and theirs.fires[started] < fire:
-            waiting = (run.chain for job in later & steps_from(other) for run in scheduler.state(job).met)
-            if any(
-                chain.backfill == name and theirs.fires[started] <= chain.time <= theirs.fires[-1] for chain in waiting
-            ):
-                return True
+        if other == name or theirs.cancelled or started == len(theirs.fires) or theirs.fires[started] >= fire:
+            continue
+        joins = steps & find_steps(other, scheduler.dependents)
+        waiting = (run.chain.time for job in joins for run in scheduler.state(job).met if run.chain.backfill == name)
+        if any(theirs.fires[started] <= time <= theirs.fires[-1] for time in waiting):
+            return True
     return False
 
 

@@ -24,6 +24,18 @@ def find_reachable(name: str, neighbours: Callable[[str], Collection[str]]) -> s
     return reached
 
 
+def find_steps(name: str, dependents: Mapping[str, Collection[str]]) -> set[str]:
+    """Return the job and all jobs that run after it."""
+    return find_reachable(name, lambda job: dependents.get(job, ()))
+
+
+def find_side_parents(name: str, job_of: JobLookup, dependents: Mapping[str, Collection[str]]) -> set[str]:
+    """Return the jobs whose runs the steps after this one need, but which its rerun or backfill doesn't start."""
+    steps = find_steps(name, dependents)
+    dependencies = [job.dependency for job in map(job_of, steps - {name}) if job and job.dependency]
+    return {parent for each in dependencies if not each.needs_only_one_parent for parent in each.names} - steps
+
+
 def active_dependency(job: Job) -> Dependency | None:
     """Return the job's dependency on its parents, or None if it has none or would not run anyway."""
     return None if job.disabled or job.shadow else job.dependency

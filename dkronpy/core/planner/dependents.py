@@ -14,7 +14,7 @@ from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ParentRun,
 from dkronpy.core.planner.ancestry.kinship import Kinship
 from dkronpy.core.planner.ancestry.matching import Cycle, Join, inherit_chain
 from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_record, with_side_runs
-from dkronpy.core.planner.ancestry.reruns import find_side_parents
+from dkronpy.core.planner.chains import find_side_parents
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
@@ -83,20 +83,22 @@ def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: 
     if dependency is None or parent.job not in dependency.names:
         return  # The job was edited or deleted in the meantime.
     needed = find_side_parents(name, scheduler.known_job, scheduler.dependents) if parent.chain.side_runs else ()
-    passed_on = with_side_runs(parent, (run for run in parent.chain.side_runs if run.job in needed))
+    sides = [run for run in parent.chain.side_runs if run.job in needed]
     state = scheduler.state(name)
     if dependency.needs_only_one_parent:
-        _add_trigger(scheduler, step, name, [parent], inherit_chain([Cycle([passed_on])]), now)
+        _add_trigger(scheduler, step, name, [parent], inherit_chain([Cycle([with_side_runs(parent, sides)])]), now)
     elif scheduler.hold.active:
         # Another cluster is scheduling, and only that one knows the other parents' runs.
         step.set_state(scheduler.states, name, replace(state, met=(*state.met, parent)))
     else:
         kinship = Kinship(dependency, scheduler.known_job)
-        related = {job for each, line in kinship.lines.items() if {each} not in kinship.families for job in line}
+        related = kinship.lines_of(kinship.related)
         arrived = {run.key for run in (*state.met, parent)}
         join = Join(dependency, kinship, [run for run in runs_under_way(scheduler, related) if run.key not in arrived])
+        if name in scheduler.dependents:
+            parent = join.note_sampled(state.met, parent)
         waiting, cycles = join.match(state.met, parent)
-        met = join.limit([passed_on if run is parent else run for run in waiting])
+        met = join.limit([with_side_runs(run, sides) if run is parent else run for run in waiting])
         step.set_state(scheduler.states, name, replace(state, met=met))
         if cycles:
             runs = {run.job: run for cycle in cycles for run in cycle.runs}

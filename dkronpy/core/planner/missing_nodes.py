@@ -91,6 +91,16 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
     return nodes, None
 
 
+def next_queued_run(scheduler: SchedulerState, job: Job) -> Execution | None:
+    """Return the job's oldest queued run, except for reruns that wait for their nodes: the others don't need those."""
+    for group in scheduler.queue.by_job.get(job.name, ()):
+        run = scheduler.runs.placeholder(job.name, group)
+        awaits_own_nodes = run.not_before and run.origin is not None and run.origin.nodes
+        if not awaits_own_nodes or find_nodes(scheduler, job, run)[1] is None:
+            return run
+    return None
+
+
 def executor_obstacle(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle | None:
     """Return the obstacle for a job that nodes refuse or whose executor they may lack. `refusing` has (node, reason)
     pairs. Return None if only the job's tags can be the cause."""

@@ -180,6 +180,7 @@ def _ran_early(scheduler: SchedulerState, step: Step, name: str, fire: TimeNs) -
 def _forward_kills(scheduler: SchedulerState) -> None:
     """Extend each kill to the executions that took its target's place before the leader saw the request. The request
     stays in the store until they have ended, so that the next leader does the same."""
+    unhandled = set(scheduler.new_kills)
     for key, by in list(scheduler.kills.items()):
         execution = scheduler.runs.execution(key)
         if execution is not None and not execution.state.is_final:
@@ -187,7 +188,7 @@ def _forward_kills(scheduler: SchedulerState) -> None:
         successors = scheduler.runs.unfinished_successors(key)
         for successor in successors:
             scheduler.request_kill(successor, by)
-        if not successors and key not in scheduler.new_kills:
+        if not successors and key not in unhandled:
             scheduler.new_kills.append(key)
 
 

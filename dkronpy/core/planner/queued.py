@@ -110,8 +110,10 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[i
 
 
 def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) -> bool:
-    """Start the job's oldest queued run if possible. Return whether it has left the queue."""
-    placeholder = scheduler.runs.placeholder(job.name, scheduler.queue.by_job[job.name][0])
+    """Start the job's oldest queued run if possible. Return whether it is worth trying the job again."""
+    placeholder = missing_nodes.next_queued_run(scheduler, job)
+    if placeholder is None:
+        return False
     if placeholder.key in scheduler.kills:  # This step had no room to cancel it.
         return False
     if find_blocker(scheduler, job, new=False) is not None:
@@ -134,6 +136,7 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
             return True
         replace_execution(scheduler, step, missing_nodes.waiting_placeholder(placeholder, missing, until))
         scheduler.queue.set_deadline(job.name, placeholder.group, until)
+        return True
     scheduler.queue.mark_without_node(job)
     return False
 

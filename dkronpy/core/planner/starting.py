@@ -143,11 +143,10 @@ def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool) -> Blocker |
     """Return what keeps a run of the job from starting now, apart from missing nodes. The run is either the oldest in
     the queue, or `new`, and then must not overtake queued ones."""
     queue = scheduler.queue
-    if new and (waiting := queue.by_job.get(job.name)):
-        first = scheduler.runs.placeholder(job.name, waiting[0])
+    if new and job.name in queue.by_job and (first := missing_nodes.next_queued_run(scheduler, job)):
         # A newer release may have queued it for a reason that this one doesn't know.
         reason = _REASONS_BY_VALUE.get(first.reason, Reason.GROUP_FULL)
-        return Blocker(reason, Obstacle(ahead=waiting[0]))
+        return Blocker(reason, Obstacle(ahead=first.group))
     if job.concurrency is not Concurrency.ALLOW and (groups := scheduler.runs.in_flight.get(job.name)):
         return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(groups)))
     for trial in scheduler.runs.trials:

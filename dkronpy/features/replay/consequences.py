@@ -140,6 +140,11 @@ def _find_parent_runs(
             common[name].update(() if dependency.needs_only_one_parent else kinship.common_ancestors(name))
 
     @cache
+    def joins_unrelated_parents(name: str) -> bool:
+        job = job_of(name)
+        return job is not None and job.dependency is not None and len(Kinship(job.dependency, job_of).families) > 1
+
+    @cache
     def ancestors_of(key: _RunKey) -> dict[str, int]:
         known = runs[key].first.chain.ancestors if key in runs else {}
         return dict(sorted(item for each in known.items() for item in (each, *ancestors_of(each).items())))
@@ -152,6 +157,8 @@ def _find_parent_runs(
             continue
         if first.is_for_past:
             gaps[key] = RecordingGap.REQUEST
+        elif common[first.job] and any(map(joins_unrelated_parents, (first.job, *ancestors_of(key)))):
+            gaps[key] = RecordingGap.SAMPLED
         elif common[first.job] - {first.job, *ancestors_of(key)}:
             gaps[key] = RecordingGap.PRUNED if first.trigger is Trigger.PARENT else RecordingGap.REQUEST
         else:

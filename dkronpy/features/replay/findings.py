@@ -44,6 +44,7 @@ class RecordingGap(StrEnum):
     FORGOTTEN = "forgotten"
     UNDECIDED = "undecided"
     REQUEST = "request"
+    SAMPLED = "sampled"
     ELSEWHERE = "elsewhere"
     UNREADABLE = "unreadable"
 
@@ -63,6 +64,7 @@ GAP_MESSAGES: Final = {
     "because the history may have dropped them",
     RecordingGap.UNDECIDED: "the newest fires and results are not recorded yet",
     RecordingGap.REQUEST: "runs were cancelled, or belong to a backfill, a rerun or a branch started by hand",
+    RecordingGap.SAMPLED: "the outcome depends on how many runs of unrelated parents were waiting at an earlier step",
     RecordingGap.ELSEWHERE: "the job runs elsewhere",
     RecordingGap.UNREADABLE: "this release can't read a definition as the API shows it: replay a backup",
 }

@@ -107,11 +107,7 @@ class OutcomeCheck:
         jobs = record.possible_definitions(first.fire if scheduled else run.decided + 1)
         if jobs[0].is_external:
             findings.add_unchecked(RecordingGap.ELSEWHERE, record.name)
-        elif (
-            first.trigger is Trigger.BACKFILL
-            or first.is_for_past
-            or (first.reason == Reason.CANCELLED and not run.waited)
-        ):
+        elif first.is_for_past or (first.reason == Reason.CANCELLED and not run.waited):
             findings.add_unchecked(RecordingGap.REQUEST, record.name)
         elif first.attempt > 1 or (first.count > 1 and not scheduled):
             findings.add_unchecked(RecordingGap.PRUNED if first.attempt else RecordingGap.MERGED, record.name)

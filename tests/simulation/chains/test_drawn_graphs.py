@@ -12,7 +12,7 @@ from dkronpy.core.model.dependency import Dependency, Parent, ParentMatch, Paren
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.planner import dependents
 from dkronpy.core.planner.ancestry.kinship import Kinship
-from dkronpy.core.planner.ancestry.reruns import find_side_parents
+from dkronpy.core.planner.chains import find_side_parents
 from dkronpy.core.planner.run import Run
 from dkronpy.core.related_runs.reruns import build_rerun
 from dkronpy.core.values.units import DAY, SECOND

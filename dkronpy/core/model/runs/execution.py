@@ -44,6 +44,8 @@ class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The scheduled time of the chain's first step."""
     ancestors: dict[str, int] = {}
     """The runs from which it descends: the `group` of each, by job."""
+    sampled: tuple[str, ...] = ()
+    """The ancestors that have run more often than a step could follow. Other branches may have other runs of them."""
     past_time: TimeNs = 0
     """In a backfill or a rerun, the scheduled time of this step and of all later ones."""
     backfill: str = ""

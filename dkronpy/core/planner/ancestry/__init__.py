@@ -1,1 +1,1 @@
-"""What runs hand on to their dependents, which runs of several parents belong together, and reruns."""
+"""What runs hand on to their dependents, and which runs of several parents belong together."""

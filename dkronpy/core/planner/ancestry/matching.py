@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from itertools import permutations
 from typing import Final
 
@@ -17,7 +18,7 @@ from dkronpy.core.model.dependency import Dependency, ParentMatch
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.runs.execution import ChainContext, ParentRun
 from dkronpy.core.planner.ancestry.kinship import Kinship, is_same_cycle
-from dkronpy.core.planner.ancestry.parent_runs import fit_into_record
+from dkronpy.core.planner.ancestry.parent_runs import MAX_PARENT_RUNS_BYTES, encoded_size, fit_into_record
 from dkronpy.core.values.units import TimeNs
 
 MAX_WAITING_RUNS_PER_PARENT: Final = 20
@@ -37,6 +38,10 @@ class Cycle:
         return max(run.at for run in self.runs)
 
     @property
+    def is_for_past(self) -> bool:
+        return any(run.chain.past_time for run in self.runs)
+
+    @cached_property
     def chain(self) -> ChainContext:
         """The context that says which time the cycle is for: that of the newest rerun, or of the longest branch."""
         chains = (replace(run.chain, time=run.chain.time or run.group) for run in self.runs)  # 0.3.0 stores no time.
@@ -52,7 +57,10 @@ def inherit_chain(cycles: Sequence[Cycle]) -> ChainContext:
     # Because of the sorting, the newest run of each job wins.
     ancestors = dict(sorted(item for run in runs for item in run.ancestry.items()))
     sides = sorted((side for run in runs for side in run.chain.side_runs), key=lambda side: side.key)
-    return replace(chain, ancestors=ancestors, side_runs=tuple({side.job: side for side in sides}.values()))
+    sampled = tuple(sorted({job for run in runs for job in run.chain.sampled}))
+    return replace(
+        chain, ancestors=ancestors, sampled=sampled, side_runs=tuple({side.job: side for side in sides}.values())
+    )
 
 
 @dataclass(frozen=True)
@@ -62,6 +70,17 @@ class Join:
     dependency: Dependency
     kinship: Kinship
     under_way: Sequence[ParentRun] = ()
+
+    def note_sampled(self, met: Sequence[ParentRun], new: ParentRun) -> ParentRun:
+        """Return the new run with a note of the other families that have run more often than the job can follow."""
+        sampled = set(new.chain.sampled)
+        for family in self.kinship.families:
+            if new.job in family:
+                continue
+            ends = [cycle.ended for cycle in self._find_cycles(family, met) if not cycle.is_for_past]
+            if len(ends) > 1 or any(end < new.at - self.dependency.window for end in ends):
+                sampled |= self.kinship.lines_of(family)
+        return replace(new, chain=replace(new.chain, sampled=tuple(sorted(sampled))))
 
     def match(self, met: Sequence[ParentRun], new: ParentRun) -> tuple[list[ParentRun], list[Cycle]]:
         """Add a parent's `new` run to the runs that have `met` their conditions. Return the runs that still wait, and
@@ -74,13 +93,11 @@ class Join:
         }
         runs = [run for run in (waiting | sides).values() if run.job != new.job and not self._is_repeated(run, new)]
         families = sorted(self.kinship.families, key=lambda family: new.job not in family)
-        options = [self._find_cycles(family, [new, *runs]) for family in families]
         cycles: list[Cycle] = []
-        if all(options):
+        has_all_parents = len({run.job for run in runs}) == len(self.kinship.lines) - 1
+        if has_all_parents and all(options := [self._find_cycles(family, [new, *runs]) for family in families]):
             cycles = self._match_by_end(options) or self._match_by_scheduled_time(options, sides)
-        # A backfill only borrows a current run, which the job's current run still needs.
-        borrows = any(cycle.chain.backfill for cycle in cycles)
-        used = {run.job: run for cycle in cycles if cycle.chain.past_time or not borrows for run in cycle.runs}
+        used = {run.job: run for cycle in cycles for run in cycle.runs}
         left = [run for run in self._without_expired(waiting.values()) if not self._is_spent(run, used.get(run.job))]
         return left, cycles
 
@@ -88,19 +105,19 @@ class Join:
 
     def _is_repeated(self, run: ParentRun, new: ParentRun) -> bool:
         """Return whether a rerun is about to replace this partner of the new run."""
-        return any(
-            each.chain.rerun_at > run.chain.rerun_at and is_same_cycle(each, new) for each in self._leading_to(run.job)
-        )
+        reruns = (each for each in self.under_way if each.chain.rerun_at > run.chain.rerun_at)
+        return any(each.job in self.kinship.lines[run.job] and is_same_cycle(each, new) for each in reruns)
 
     def _leading_to(self, parent: str) -> list[ParentRun]:
         return [run for run in self.under_way if run.job in self.kinship.lines[parent]]
 
     def _find_cycles(self, family: Collection[str], runs: Sequence[ParentRun]) -> list[Cycle]:
         """Return the family's complete cycles, in the order of their ends."""
+        runs = [run for run in runs if run.job in family]
         cycles: list[Cycle] = []
         for first in min(([run for run in runs if run.job == name] for name in sorted(family)), key=len):
             chosen = [first]
-            fitting = [run for run in runs if run.job in family]
+            fitting = runs
             while fitting := [run for run in fitting if run.job != chosen[-1].job and self._fit(run, chosen[-1])]:
                 own = [run for run in fitting if any(is_same_cycle(run, other) for other in chosen)]
                 chosen.append(max(own or fitting, key=lambda run: run.group))
@@ -112,10 +129,14 @@ class Join:
         if (same := is_same_cycle(one, other)) is not None:
             return same
         common = self.kinship.lines[one.job] & self.kinship.lines[other.job]
-        return not common or (self._may_stand_in(one, other, common) and self._may_stand_in(other, one, common))
+        if not common:
+            return True
+        common -= set(one.chain.sampled).intersection(other.chain.sampled)
+        return self._may_stand_in(one, other, common) and self._may_stand_in(other, one, common)
 
     def _may_stand_in(self, outsider: ParentRun, run: ParentRun, common: Collection[str]) -> bool:
-        """Return whether a run from outside the cycle of `run`, such as one started by hand, may complete it."""
+        """Return whether a run from outside the cycle of `run`, such as one started by hand, may complete it. A cycle
+        begins with its newest run of the `common` ancestors."""
 
         def began(each: ParentRun) -> TimeNs:
             return max((group for job, group in each.ancestry.items() if job in common), default=0)
@@ -130,7 +151,7 @@ class Join:
 
     def _match_by_end(self, options: Sequence[Sequence[Cycle]]) -> list[Cycle]:
         """Return the oldest or newest current cycles that have ended within the window."""
-        queues = [[cycle for cycle in cycles if not cycle.chain.past_time] for cycles in options]
+        queues = [[cycle for cycle in cycles if not cycle.is_for_past] for cycles in options]
         if self.dependency.match is ParentMatch.NEWEST:
             queues = [queue[-1:] for queue in queues]
         while all(queues):
@@ -154,7 +175,7 @@ class Join:
                 known.append(given[-1])
             else:
                 nearest.append(min(reversed(cycles), key=lambda cycle: abs(cycle.chain.time - new.chain.time)))
-        is_for_past = any(cycle.chain.past_time for cycle in nearest)
+        is_for_past = any(cycle.is_for_past for cycle in nearest)
         return nearest + known if is_for_past and all(self._is_near(*pair) for pair in permutations(nearest, 2)) else []
 
     def _is_near(self, one: Cycle, later: Cycle) -> bool:
@@ -167,20 +188,39 @@ class Join:
 
     def _is_spent(self, run: ParentRun, used: ParentRun | None) -> bool:
         """Return whether a run stops waiting because the job starts with the run `used` of the same parent."""
-        if used is None or run.key == used.key:
-            return used is not None
+        if used is None:
+            return False
+        if run.key == used.key:
+            return True
         if self.dependency.match is ParentMatch.OLDEST or run.chain.past_time or used.chain.past_time:
             return False
         return run.at <= used.at and not self._is_awaited(run)
 
     def _without_expired(self, runs: Collection[ParentRun]) -> list[ParentRun]:
         """Drop the current runs of unrelated parents if all runs of another parent are more than the window later."""
-        ends = [[run.at for run in runs if run.job == name and not run.chain.past_time] for name in self.kinship.lines]
-        start = max(map(min, ends)) - self.dependency.window if all(ends) else 0
-        return [run for run in runs if run.at >= start or run.chain.past_time or {run.job} not in self.kinship.families]
+        queues: dict[str, list[ParentRun]] = {name: [] for name in self.kinship.lines}
+        for run in sorted(runs, key=lambda run: (run.at, run.group)):
+            if not run.chain.past_time:
+                queues[run.job].append(run)
+        expired: set[tuple[str, int]] = set()
+        while all(queues.values()):
+            start = max(queue[0].at for queue in queues.values()) - self.dependency.window
+            behind = [
+                queue for name, queue in queues.items() if queue[0].at < start and name not in self.kinship.related
+            ]
+            if not behind:
+                break
+            expired.update(queue.pop(0).key for queue in behind)
+        return [run for run in runs if run.key not in expired]
 
     def _is_awaited(self, run: ParentRun) -> bool:
+        if self._ancestry_under_way.isdisjoint(run.ancestry.items()):
+            return False  # This spares most comparisons.
         return any(is_same_cycle(each, run) for each in self.under_way)
+
+    @cached_property
+    def _ancestry_under_way(self) -> set[tuple[str, int]]:
+        return {key for run in self.under_way for key in run.ancestry.items()}
 
     def limit(self, waiting: Sequence[ParentRun]) -> tuple[ParentRun, ...]:
         """Return the waiting runs that the job's state has room for, oldest first."""
@@ -194,4 +234,8 @@ class Join:
             elif counts[queue] <= (MAX_WAITING_RUNS_PER_PARENT if queue else MAX_WAITING_PAST_RUNS):
                 ranked.append((counts[queue], run))
         ranked.sort(key=lambda each: (each[0], each[1].chain.past_time))
-        return tuple(sorted(fit_into_record([run for _, run in ranked]), key=lambda run: (run.at, run.group)))
+        # Earlier cycles with a failed branch may wait for ever, so they only get the room that the others leave.
+        leftovers = {run.key: run for rank, run in ranked if rank > 1 and run.job in self.kinship.related}
+        kept = fit_into_record([run for _, run in ranked if run.key not in leftovers])
+        kept += fit_into_record([*leftovers.values()], MAX_PARENT_RUNS_BYTES - encoded_size(kept))
+        return tuple(sorted(kept, key=lambda run: (run.at, run.group)))

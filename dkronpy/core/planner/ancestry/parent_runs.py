@@ -74,4 +74,4 @@ def fit_into_record(runs: Sequence[ParentRun], max_bytes: int = MAX_PARENT_RUNS_
 def _without_data(run: ParentRun) -> ParentRun:
     if run.parameters or run.return_data:
         run = replace(run, parameters={}, return_data={}, incomplete=True)
-    return with_side_runs(run, map(_without_data, run.chain.side_runs))
+    return with_side_runs(run, map(_without_data, run.chain.side_runs)) if run.chain.side_runs else run

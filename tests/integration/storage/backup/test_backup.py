@@ -29,7 +29,15 @@ from dkronpy.core.model.records import (
     Sweep,
     TriggerRecord,
 )
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import (
+    ChainContext,
+    Execution,
+    ExecutionState,
+    OutputChunk,
+    ParentRun,
+    Trigger,
+    TriggerOrigin,
+)
 from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.core.values.differences import Difference
 from dkronpy.features.dsari.model import FileMark, SourceRecord
@@ -92,7 +100,14 @@ KEPT = [
     ran("tick", T - 30 * SECOND),
     ran("tick", T),
     ran("tick", T - 20 * SECOND),  # also in the store, and final there
-    ran("child", T + 5, trigger=Trigger.MANUAL),
+    ran(
+        "child",
+        T + 5,
+        trigger=Trigger.MANUAL,
+        origin=TriggerOrigin(
+            parents=(ParentRun("tick", T, return_data={"a.b": "1"}),), chain=ChainContext(T, {"tick": T}), rerun_of=T
+        ),
+    ),
     ran("tick", T + 8, fire=6, trigger=Trigger.BACKFILL, origin=TriggerOrigin("someone", T - 5)),
     ran("ext", T - 10 * SECOND + 4, fire=T - 10 * SECOND, reported="a"),
     ran("tick", T + 10 * SECOND + 3),  # imported: the schedule has no such fire

@@ -61,6 +61,10 @@ def test_three_parents() -> None:
     assert feed(three, ("a", 1), ("b", 8), ("c", 12), ("a", 18))[0] == [[("a", 18), ("b", 8), ("c", 12)]]
 
 
+def test_a_dropped_run_can_leave_another_without_a_partner() -> None:
+    assert feed(AB, ("a", 1), ("a", 40), ("b", 20)) == ([], [("a", 40)])
+
+
 def test_runs_of_former_parents_are_dropped() -> None:
     met, started = match_parent_runs(AB, [ParentRun("z", 1, 1)], ParentRun("a", 2, 2))
     assert (met, started) == ((ParentRun("a", 2, 2),), ())
