@@ -7205,6 +7205,10 @@ components:
         ended_at: {type: string, format: date-time, nullable: true}
         cancelled_at: {type: string, format: date-time, nullable: true}
         cancelled_by: {type: string}
+        waiting_for:
+          type: array
+          items: {type: string}
+          description: The dependent jobs whose runs for it are queued or in flight, if there are any. They hold up further fires.
     BackfillChoice:
       type: object
       description: The fires that a backfill runs, and those that it leaves out.
@@ -7249,7 +7253,12 @@ components:
             ended_at: {type: string, format: date-time, nullable: true}
             cancelled_at: {type: string, format: date-time, nullable: true}
             cancelled_by: {type: string}
+            waiting_for:
+              type: array
+              items: {type: string}
+              description: The dependent jobs whose runs for it are queued or in flight, if there are any. They hold up further fires.
           nullable: true
+        warning: {type: string, description: 'Says which other jobs need a backfill too, if some dependent jobs can''t start without them.'}
     BrokenJob:
       type: object
       description: A job that does not work, with its newest bad run.

@@ -90,6 +90,8 @@ class Backfill(_BackfillKeywords):
     ended_at: str | None
     cancelled_at: str | None
     cancelled_by: str
+    waiting_for: NotRequired[list[str]]
+    """The dependent jobs whose runs for it are queued or in flight, if there are any. They hold up further fires."""
 
 
 class BackfillAnswer(TypedDict):
@@ -101,6 +103,8 @@ class BackfillAnswer(TypedDict):
     """The number of fires in the range that are left out, by reason."""
     backfill: Backfill | None
     """Null if there was nothing to run, or after a dry run."""
+    warning: NotRequired[str]
+    """Says which other jobs need a backfill too, if some dependent jobs can't start without them."""
 
 
 class Calendar(TypedDict):

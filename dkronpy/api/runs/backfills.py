@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
 from enum import StrEnum
 from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp.web import Request, Response
+from msgspec import UNSET, UnsetType
 from pydantic import Field
 
 from dkronpy.api.base.access import author_of
@@ -23,6 +25,7 @@ from dkronpy.core.model.records import MAX_BACKFILL_FIRES, Backfill, BackfillPol
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution
 from dkronpy.core.model.unknown_fields import reject_synonyms
 from dkronpy.core.planner import backfills as planner
+from dkronpy.core.planner.chains import find_side_parents, find_steps
 from dkronpy.core.planner.timing.backlog import is_decided
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import add_time_offsets
@@ -104,6 +107,8 @@ class BackfillSchema(msgspec.Struct, frozen=True):
     ended_at: Timestamp | None
     cancelled_at: Timestamp | None
     cancelled_by: str
+    waiting_for: list[str] | UnsetType = UNSET
+    """The dependent jobs whose runs for it are queued or in flight, if there are any. They hold up further fires."""
 
 
 class BackfillChoiceSchema(msgspec.Struct, frozen=True):
@@ -115,6 +120,8 @@ class BackfillChoiceSchema(msgspec.Struct, frozen=True):
     """The number of fires in the range that are left out, by reason."""
     backfill: BackfillSchema | None
     """Null if there was nothing to run, or after a dry run."""
+    warning: str | UnsetType = UNSET
+    """Says which other jobs need a backfill too, if some dependent jobs can't start without them."""
 
 
 _FROM_IS_REQUIRED: Final[dict[str, JsonObject]] = {"": {"required": ["from"]}, "from": {"nullable": None}}
@@ -136,12 +143,12 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         stored = ((name, self._find_newest(job.value)) for name, job in self._visibility_of(request).jobs.items())
         backfills = [(name, backfill.value) for name, backfill in stored if backfill is not None]
         backfills.sort(key=lambda item: -item[1].since)
-        return [self._describe(*item) for item in backfills]
+        return [self._describe(request, *item) for item in backfills]
 
     @route("GET /v1/jobs/{job}/backfill", Permission.VIEW)
     async def get_backfill(self, request: Request, name: JobName) -> BackfillSchema:
         """The job's newest backfill and its progress."""
-        return self._describe(name, self._require_newest(name).value)
+        return self._describe(request, name, self._require_newest(name).value)
 
     @route("POST /v1/jobs/{job}/backfill", Permission.RUN, errors=[409], responses=_CREATED, replay=_replay_creation)
     async def ask_backfill(
@@ -179,7 +186,8 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         fires = tuple(choice.fires)
         backfill = Backfill(since, author_of(request), start, end, spec.policy, spec.parallel, fires, before)
         if spec.dry_run or not choice.fires:
-            return respond(request, BackfillChoiceSchema([*map(format_rfc3339, choice.fires)], choice.left_out, None))
+            warning = self._warn_of_side_parents(request, name) if fires else UNSET
+            return respond(request, BackfillChoiceSchema([*map(format_rfc3339, fires)], choice.left_out, None, warning))
         left_out = {reason.value: count for reason, count in choice.left_out.items()}
         if not await self._catalog.backfills.put(backfill, job, record, left_out):
             raise HttpError(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
@@ -188,7 +196,9 @@ class BackfillRoutes(ContextResource, tag="jobs"):
     def _respond_created(
         self, request: Request, name: str, backfill: Backfill, left_out: dict[planner.BackfillOmission, int]
     ) -> JsonResponse[BackfillChoiceSchema]:
-        chosen = BackfillChoiceSchema([*map(format_rfc3339, backfill.fires)], left_out, self._describe(name, backfill))
+        fires = [*map(format_rfc3339, backfill.fires)]
+        warning = self._warn_of_side_parents(request, name)
+        chosen = BackfillChoiceSchema(fires, left_out, self._describe(request, name, backfill), warning)
         return respond(request, chosen, status=201, headers={"Location": request.path})
 
     @route("DELETE /v1/jobs/{job}/backfill", Permission.RUN, errors=[409, 503, 507])
@@ -198,7 +208,25 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         if planner.backfill_progress(stored.value, state_of(self._mirror, name)).ended:
             raise HttpError(409, f"the backfill of job {name!r} has already ended")
         cancelled = await self._catalog.backfills.cancel(name, by=author_of(request))
-        return self._describe(name, cancelled or stored.value)
+        return self._describe(request, name, cancelled or stored.value)
+
+    def _warn_of_side_parents(self, request: Request, name: str) -> str | UnsetType:
+        visibility = self._visibility_of(request)
+        jobs = visibility.jobs
+        parents = find_side_parents(name, lambda job: jobs[job].value if job in jobs else None, self._mirror.dependents)
+        if not parents:
+            return UNSET
+        names = ", ".join(sorted({job if visibility.sees(job) else "a job that you can't see" for job in parents}))
+        return (
+            f"later steps also need {names}, and only start for times for which such a run is waiting: "
+            "backfill that side too, while this backfill runs"
+        )
+
+    def _find_busy_steps(self, request: Request, name: str) -> Iterator[str]:
+        for job in filter(self._visibility_of(request).sees, find_steps(name, self._mirror.dependents) - {name}):
+            executions = (stored.value for stored in self._mirror.executions.get(job, {}).values())
+            if any(each.chain.backfill == name and not each.state.is_final for each in executions):
+                yield job
 
     def _find_newest(self, job: Job) -> Versioned[Backfill] | None:
         """Return the job's newest backfill, unless it belongs to a deleted job of the same name."""
@@ -235,7 +263,7 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         older, _ = await self._executions.page(ExecutionQuery(job=name, until=since), limit=1)
         return executions + [execution for execution in older if execution.last > since]
 
-    def _describe(self, name: str, backfill: Backfill) -> BackfillSchema:
+    def _describe(self, request: Request, name: str, backfill: Backfill) -> BackfillSchema:
         progress = planner.backfill_progress(backfill, state_of(self._mirror, name))
         executions = (stored.value for stored in self._mirror.executions.get(name, {}).values())
         in_flight = {execution.group for execution in executions if planner.is_backfill_in_flight(execution)}
@@ -259,4 +287,5 @@ class BackfillRoutes(ContextResource, tag="jobs"):
             ended_at=time_or_null(progress.ended),
             cancelled_at=time_or_null(backfill.cancelled),
             cancelled_by=backfill.cancelled_by,
+            waiting_for=sorted(self._find_busy_steps(request, name)) or UNSET,
         )

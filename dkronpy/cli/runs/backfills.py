@@ -55,6 +55,8 @@ def start_backfill(context: CommandContext, arguments: Namespace) -> None:
         context.output.print_rows(({"fire": fire} for fire in response["fires"]), Listing(keys="fire"), "")
     else:
         context.output.print_result(response, _summarize(arguments.name, response, dry=arguments.dry_run))
+    if warning := response.get("warning"):
+        context.note(f"dkron: warning: {warning}")
 
 
 def _summarize(name: str, backfill: BackfillAnswer, *, dry: bool) -> str:
@@ -83,7 +85,11 @@ def list_backfills(context: CommandContext, _arguments: Namespace) -> None:
         Column("BY", "asked_by", drop_rank=5),
         keys="job_name state total started in_flight from to policy parallel asked_at asked_by",
     )
-    context.output.print_rows(context.client.backfills(), listing, "No backfills.")
+    backfills = context.client.backfills()
+    context.output.print_rows(backfills, listing, "No backfills.")
+    for backfill in backfills:
+        if steps := backfill.get("waiting_for"):
+            context.note(f"These steps after {backfill['job_name']} have yet to finish: {', '.join(steps)}.")
 
 
 def cancel_backfill(context: CommandContext, arguments: Namespace) -> None:

@@ -209,3 +209,15 @@ async def test_jobs_without_fires_or_backfills(node: ApiNode, api: TestClient) -
     await problem(await api.post("/v1/jobs/nobody/backfill", json=body), 404)
     async with api.get("/v1/backfills") as response:
         assert await response.json() == []
+
+
+async def test_a_backfill_names_the_jobs_that_it_needs(node: ApiNode, api: TestClient) -> None:
+    await ready(node, api)
+    await create(api, name="other")
+    await create(api, name="both", schedule="", depends_on=["job1", "other"])
+    for answer in (await ask(api), await ask(api, 201, dry_run=False)):
+        assert answer["warning"] == Mentions("other")
+    origin = TriggerOrigin(chain=ChainContext(FIRST, past_time=FIRST, backfill="job1"))
+    await node.fly(Execution("both", NOW, state=ExecutionState.QUEUED, reason=Reason.NO_TARGET, origin=origin))
+    async with api.get("/v1/jobs/job1/backfill") as response:
+        assert (await response.json())["waiting_for"] == ["both"]

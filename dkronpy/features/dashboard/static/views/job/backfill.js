@@ -52,5 +52,6 @@ function Choice({ choice, zone }) {
   return html`<div role="status"><p>${fires.length === 0 ? 'There is nothing to run.' : `${counted(fires.length, 'run')} will start${fires.length > 1 ? ', one after another' : ''}:`}</p>
     <ol class="small">${fires.slice(0, SHOWN).map((time) => html`<li key=${time}>${show(time, 'full', zone)}</li>`)}</ol>
     ${told && html`<p class="small muted">Skipped: ${told}.</p>`}
-    ${fires.length > SHOWN && html`<p class="small muted">and ${fires.length - SHOWN} more</p>`}</div>`;
+    ${fires.length > SHOWN && html`<p class="small muted">and ${fires.length - SHOWN} more</p>`}
+    ${choice.warning && html`<p class="tone-warn">Warning: ${choice.warning}.</p>`}</div>`;
 }
