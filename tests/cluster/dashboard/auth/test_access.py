@@ -253,3 +253,41 @@ def test_take_over_a_link_that_has_ended_with_its_token(guarded: Guarded) -> Non
     browser.click("td button", "Revoke")
     browser.click("dialog button", "Revoke")
     browser.shows("No links.")
+
+
+def test_a_team_mends_its_step_and_a_viewer_only_watches(guarded: Guarded) -> None:
+    browser = guarded.browser
+    guarded.call("PUT", "roles/shop", {"name": "shop", "level": "editor", "owners": ["shop"]})
+    guarded.job("first", owner="data")
+    guarded.job("second", owner="shop", schedule="", parent_job="first", executor_config={"command": "false"})
+    run = guarded.call("POST", "jobs/first/run")["run"]["run_id"]
+    guarded.sign_in(guarded.token("bob", "viewer"), f"/jobs/first/chain/{run}")
+    browser.shows("second failed")
+    browser.find("#chosen-step .empty", "output")  # Viewers may not read it.
+    assert browser.script("return document.querySelector('#chosen-step > header .button')") is None
+
+    guarded.sign_in(guarded.token("ann", "shop"), "/edit/second")
+    browser.fill("#field-executor_config-command", "#!/bin/sh\necho rows=7 > $RETURN_DATA_FILE\n")
+    browser.click("button", "Try it")
+    browser.shows("gets nothing from first", '{"rows":"7"}')
+    browser.click("button", "Save")
+    browser.click("dialog button", "Save")
+    browser.click(".trouble button", "Run again")
+    browser.click("dialog .primary", "Run again")
+    browser.find(".heading", "Succeeded")
+
+
+def test_a_trial_that_was_left_behind_is_ended_from_the_overview(guarded: Guarded) -> None:
+    browser = guarded.browser
+    guarded.call("PUT", "roles/shop", {"name": "shop", "level": "editor", "owners": ["shop"]})
+    guarded.job("slow", owner="shop")
+    guarded.call("POST", "trials", {"name": "slow", "owner": "shop", "script": "sleep 600\n"})
+    guarded.sign_in(guarded.token("ann", "shop"), "/")
+    browser.click("a", "slow~try-")
+    browser.click("button", "End")
+    browser.click("dialog button", "End")
+    browser.find(".heading", "Killed")
+    browser.click(".heading a", "slow~try-")
+    browser.shows("Trial run of slow")
+    browser.open("about:blank")
+    assert browser.refused(404) > 0  # There is no such job.

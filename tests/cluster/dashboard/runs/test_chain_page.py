@@ -30,7 +30,7 @@ return page.scrollWidth <= page.clientWidth && document.querySelector('.chain-gr
 def test_a_failed_step_is_mended_and_run_again_for_the_same_night(dashboard: Dashboard, tmp_path: Path) -> None:
     browser = dashboard.browser
     note = f"echo $CHAIN_SCHEDULE_TIME >> {tmp_path}/nights"
-    dashboard.job("night-extract", f"{note}; echo 40 rows", schedule="@manually", tags=ONE_NODE)
+    dashboard.job("night-extract", f"{note}; echo rows=40 > $RETURN_DATA_FILE", schedule="@manually", tags=ONE_NODE)
     dashboard.job("night-clean", "echo no such column; exit 3", parent_job="night-extract", tags=ONE_NODE)
     dashboard.job("night-load", f"{note}; echo all loaded", parent_job="night-clean", tags=ONE_NODE)
     dashboard.open("/jobs/night-extract")
@@ -43,14 +43,17 @@ def test_a_failed_step_is_mended_and_run_again_for_the_same_night(dashboard: Das
 
     browser.click("a", "Show the chain")
     browser.click("a", "Edit the job")
-    browser.fill("#field-executor_config-command", f"{note}; echo cleaned")
+    browser.fill("#field-executor_config-command", f"{note}; echo cleaned $PARENT_DATA_ROWS")
+    browser.click("button", "Try it")
+    browser.find(".trial", "cleaned 40")
+    browser.find(".trial", "results of night-extract")
     browser.click("button", "Save")
     browser.click("dialog button", "Save")
     browser.click("button", "Run again from here")
     browser.shows("3 of 3 steps succeeded")
     browser.find(".terminal", "cleaned")
     first, *later = (tmp_path / "nights").read_text().split()
-    assert later == [first, first]
+    assert later == [first, first, first]
 
     browser.press("Arrow_Right")
     browser.find(".terminal", "all loaded")
@@ -76,6 +79,9 @@ def test_the_graph_fits_the_screen(dashboard: Dashboard, shape: str) -> None:
             browser.size(*size)
             browser.until(FITS)
         assert browser.violations() == []
+        dashboard.open(f"/jobs/{shape}-1")
+        browser.find(".graph-frame [aria-current]", f"{shape}-1")
+        browser.until(FITS)
     finally:
         browser.size(*WIDE)
     for number in reversed(range(len(SHAPES[shape]) + 1)):

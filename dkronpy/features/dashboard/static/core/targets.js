@@ -23,7 +23,7 @@ export function targetWords(tags) {
   const server = all.find(({ key, value }) => ['server', 'dkron_server'].includes(key) && value === 'true');
   const others = all.filter((tag) => ![node, region, server].includes(tag)).map(({ key, value }) => `${key}=${value}`);
   const noun = server ? 'server' : 'node';
-  const some = count === Infinity ? `every ${noun}` : count === 1 ? `any one ${noun}` : `any ${count} ${noun}s`;
+  const some = { [Infinity]: `every ${noun}`, 1: `any one ${noun}` }[count] ?? `any ${count} ${noun}s`;
   return [node ? `the ${noun} ${node.value}` : some, region && `in the region ${region.value}`, others.length && `with ${others.join(' and ')}`].filter(Boolean).join(' ');
 }
 

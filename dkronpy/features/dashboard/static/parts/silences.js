@@ -46,8 +46,12 @@ export const whoHas = (silence) => `${kindOf(silence)} ${byWhom(silence, silence
 
 /** Marks a row that is silenced, or says who has taken it. With the `silence` itself, it also says why. */
 export function Silenced({ silence, takenBy }) {
-  const words = silence ? whoHas(silence) : takenBy ? `Acknowledged${byPerson(takenBy)}` : 'Silenced';
-  return html`<span class="silenced small"><${Icon} name=${takenBy || silence?.taken ? 'person' : 'bell-off'} /><span><${Remark} text=${words} /></span></span>`;
+  if (takenBy) { // a column only has room for the name
+    return html`<span class="silenced small" title="Acknowledged by ${personOf(takenBy)}"><${Icon} name="person" />
+      <span><span class="unseen">Acknowledged by </span><bdi>${personOf(takenBy)}</bdi></span></span>`;
+  }
+  const words = silence ? whoHas(silence) : 'Silenced';
+  return html`<span class="silenced small"><${Icon} name=${silence?.taken ? 'person' : 'bell-off'} /><span><${Remark} text=${words} /></span></span>`;
 }
 
 // ---- Buttons

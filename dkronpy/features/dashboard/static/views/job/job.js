@@ -37,6 +37,9 @@ const TABS = [
 
 const HEARD = ['job', 'execution', 'trigger', 'backfill', 'channel', 'notification', 'silence'];
 
+/** Lists show a trial run under a made-up name that contains this. */
+const TRIAL_MARK = '~try-';
+
 export function Job({ name }) {
   const { data: job, error, reload, change } = useLoad((signal) => get(jobPath(name), {}, { signal }), [name]);
   const allows = useAccess(name);
@@ -59,11 +62,17 @@ export function Job({ name }) {
   }, [wantsForm]);
   if (error && !job && !gone) return html`<${Failure} error=${error} />`;
   if (!allows || wantsForm || !(job || gone)) return null;
+  if (gone && name.includes(TRIAL_MARK)) {
+    const [tried] = name.split(TRIAL_MARK);
+    return html`<${Heading} title="Trial run of ${tried}" crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>`} />
+      <p>Somebody has tried ${tried} without saving it. <a href=${href(['activity'], { name: tried, kind: 'run' })}>See who it was, and what they ran.</a></p>`;
+  }
   if (gone) {
     return html`<${Heading} title=${name} crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>`} />
       <${JobChanges} name=${name} missing=${error} allows=${allows} />`;
   }
   const title = job.displayname || name;
+  const repeatable = allows('run') && startsHere(job) && job.status.endsWith('failed');
   return html`
     <${Heading} title=${title}
         crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>${title !== name && ` / ${name}`}`} aside=${html`<div class="row small ${job.silenced ? 'calm' : ''}"><${JobStatus} job=${withLastResult(job, recent.data?.[name])} /><${Marks} job=${job} /></div>`}>
@@ -71,7 +80,7 @@ export function Job({ name }) {
     <//>
     ${job.shadow ? html`<div class="notice" role="note">This job is a shadow: its scheduled runs are only recorded, with the nodes that they would have used. Nothing starts, and nobody is told.</div>`
       : html`<${Bell} job=${job} beat=${beat} mayEdit=${allows('edit')} maySilence=${allows('run')} />`}
-    <${TroubleCard} job=${job} />
+    <${TroubleCard} job=${job} action=${repeatable && html`<button type="button" class="button" onClick=${() => setQuery({ dialog: 'rerun' })}><${Icon} name="play" />Run again…</button>`} />
     ${route.value.query.dialog === 'rerun' && allows('run') && html`<${RerunDialog} job=${name} run=${route.value.query.run} onClose=${() => setQuery({ dialog: '', run: '' })} />`}
     ${route.value.query.dialog === 'silence' && allows('run') && html`<${SilenceDialog} kind="jobs" names=${[name]} troubled=${isTroubled(job)} onClose=${() => setQuery({ dialog: '' })} />`}
     <nav class="tabs" aria-label="Job">

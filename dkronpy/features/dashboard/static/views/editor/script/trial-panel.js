@@ -31,6 +31,7 @@ export function Trial({ trial, onElsewhere }) {
     ${asked.run && html`<p class="row" role="status">${execution ? html`<${State} run=${execution} /><span class="muted">${resultOf(execution, trial.zone)}</span>` : 'Starting…'}</p>`}
     ${execution && html`<${Inputs} parents=${execution.parents} warnings=${asked.run.warnings} />`}
     ${execution?.attempt > 0 && html`<${OutputPanel} key=${execution.id} path=${jobPath(execution.job_name, 'executions', execution.id)} run=${execution} onEnd=${trial.refresh} />`}
+    ${execution && execution.return_data !== null && html`<p class="small two-lines path">It returned <code>${JSON.stringify(execution.return_data)}</code></p>`}
     ${asked.run && html`<p class="small ${trial.outdated ? 'tone-warn' : 'muted'}">${footnoteOf(trial)}</p>`}
   </section>`;
 }
