@@ -272,6 +272,12 @@ def test_a_team_mends_its_step_and_a_viewer_only_watches(guarded: Guarded) -> No
     browser.shows("gets nothing from first", '{"rows":"7"}')
     browser.click("button", "Save")
     browser.click("dialog button", "Save")
+    try:
+        browser.size(*PHONE)
+        last = browser.find(".trouble button", "Silence").rect
+        assert last["x"] + last["width"] < PHONE[0]
+    finally:
+        browser.size(*WIDE)
     browser.click(".trouble button", "Run again")
     browser.click("dialog .primary", "Run again")
     browser.find(".heading", "Succeeded")
