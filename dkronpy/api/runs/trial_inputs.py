@@ -9,13 +9,13 @@ from msgspec.structs import replace
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ContextUser
 from dkronpy.api.base.responses import invalid
+from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import parse_run_id
 from dkronpy.core.model.dependency import Parent, ParentOutcome
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ExecutionState, ParentRun
 from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_record
-from dkronpy.core.planner.run import Run
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.rules import FAILED_STATES
@@ -35,7 +35,7 @@ class TrialInputs(ContextUser):
         chain = None
         earlier: dict[str, ParentRun] = {}
         if run_id:
-            run = await self._read_run(job.name, parse_run_id(str(run_id)))
+            run = await RelatedRunReader(self._context).read_run(job.name, parse_run_id(str(run_id)))
             if run is None or job.name not in visibility.jobs:
                 raise invalid("inputs_of", "the job has no such run: name one that is still kept, or none")
             chain = ChainContext(run.first.chain_time, past_time=run.first.scheduled_time)
@@ -56,14 +56,10 @@ class TrialInputs(ContextUser):
         query = ExecutionQuery(job=parent.job, states=_STATES_BY_OUTCOME[parent.on])
         executions, _ = await self._executions.newest(query, _MAX_SEARCHED_EXECUTIONS)
         for group in dict.fromkeys(execution.group for execution in executions):
-            run = await self._read_run(parent.job, group)
+            run = await RelatedRunReader(self._context).read_run(parent.job, group)
             if run is not None and run.is_complete and parent.on.is_met(success=run.succeeded):
                 return as_parent_run(run, get_job_definition(self._mirror, parent.job))
         return None
-
-    async def _read_run(self, name: str, group: int) -> Run | None:
-        executions, _ = await self._executions.newest(ExecutionQuery(job=name, group=group))
-        return Run(executions) if executions else None
 
 
 def find_missing_inputs(job: Job, trigger: TriggerRecord, visibility: Visibility) -> list[tuple[str, str]]:
