@@ -197,6 +197,14 @@ class Visibility:
             return _NO_JOBS
         return frozenset(name for name in frozenset(jobs) if not self.allows(Permission.OUTPUT, name))
 
+    def mark_private_parents(self, job: Job) -> Job:
+        """Return the job as the caller may write it. Otherwise it could print return data that their roles hide."""
+        if not job.parents or not self.access.allows(Permission.EDIT):
+            return job
+        # A parent that doesn't exist yet is created by the same request.
+        hidden = self.with_hidden_output(name for name in job.parents if name in self._mirror.jobs)
+        return replace(job, private_parents=tuple(sorted(hidden)))
+
     def sees_parent(self, job: str, parent: str) -> bool:
         """Whether the caller may know that a job has this parent. Their own job may have one that they don't see."""
         stored = self._mirror.jobs.get(job)

@@ -248,7 +248,7 @@ async def validate_jobs(
         indexes[name] = index
         stored = visibility.jobs.get(name)
         try:
-            job, warnings = _check_job(data, None if stored is None else stored.value, check)
+            job, warnings = _check_job(data, None if stored is None else stored.value, check, visibility)
             warnings += [FieldErrorSchema(*each) for each in node_warnings(job)]
             checked[name] = RequestedJob(job, stored, warnings)
         except SpecError as error:
@@ -285,7 +285,9 @@ async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) 
     return Exclusions(records)
 
 
-def _check_job(data: object, old: Job | None, check: Callable[..., Job]) -> tuple[Job, list[FieldErrorSchema]]:
+def _check_job(
+    data: object, old: Job | None, check: Callable[..., Job], visibility: Visibility
+) -> tuple[Job, list[FieldErrorSchema]]:
     """Return the job that a decoded object describes, and warnings. Raises SpecError, also for unknown fields. An
     unknown option that the `old` job has, too, is only a warning, because earlier releases ignored it."""
     unknown = find_unknown_fields(Job, data, JOB_FIELDS)
@@ -293,7 +295,7 @@ def _check_job(data: object, old: Job | None, check: Callable[..., Job]) -> tupl
     errors = [found for found in unknown if found not in tolerated]
     fields = {field for field, _ in errors}
     try:
-        job = check(data, old=old)
+        job = visibility.mark_private_parents(check(data, old=old))
     except SpecError as error:
         raise SpecError(errors + [(field, what) for field, what in error.errors if field not in fields]) from None
     if errors:

@@ -278,7 +278,7 @@ class JobRoutes(ContextResource, tag="jobs"):
                 raise
             job = validate(data, dkron_notes=notes)
         raise_refusals(scope.refusals(old, job))
-        return job, notes
+        return self._visibility_of(request).mark_private_parents(job), notes
 
     def _respond(self, request: Request, written: JobWriteResult, status: int, warnings: _Warnings = ()) -> Response:
         """Respond with the job, the run that was triggered for it, and warnings."""

@@ -21,7 +21,7 @@ from dkronpy.core.options import executors
 from dkronpy.core.options.container_commands import command_warnings
 from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_marker_fields, restore_hidden_options
 from dkronpy.core.options.later_options import (
-    RELEASES_WITHOUT_SCRIPTS,
+    RELEASES_UP_TO_0_3,
     describe_newer_option,
     find_newer_option,
     find_script_option,
@@ -138,7 +138,7 @@ def _newly_used_features(job: Job, old: Job | None, *, restoring: bool) -> Itera
     """Yield (field, description, the releases that lack it) for each feature that the job begins to use."""
     if job.shadow and not (old is not None and old.shadow):
         yield "shadow", "shadows", _OUTDATED_RELEASES
-    for find, releases in ((find_newer_option, _OUTDATED_RELEASES), (find_script_option, RELEASES_WITHOUT_SCRIPTS)):
+    for find, releases in ((find_newer_option, _OUTDATED_RELEASES), (find_script_option, RELEASES_UP_TO_0_3)):
         option = find(job.executor, job.executor_config)
         if option and not restoring and (old is None or find(old.executor, old.executor_config) != option):
             yield f"executor_config.{option}", describe_newer_option(option), releases
@@ -215,6 +215,10 @@ def find_warnings(job: Job) -> list[tuple[str, str]]:
             fix = "write a count from 1, or set disabled"
             warnings.append((f"tags.{key}", f"has the count 0, which selects no node, so the job never runs: {fix}"))
     config = job.executor_config
+    if job.private_parents and any("PARENT" in text for text in config.values()):
+        problem = f"the job gets no return data from {', '.join(job.private_parents)}, whose output your roles hide"
+        field = "parent_job" if job.parent_job else "depends_on"
+        warnings.append((field, f"{problem}: let somebody who may read it change this job"))
     if problems := executors.config_warnings(job.executor, config):
         return [*warnings, *problems]
     allowed = environment.OPTIONS_WITH_SECRETS.get(job.executor, config)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import Annotated, Final
+from typing import Annotated
 
 import msgspec
 from aiohttp.web import Request, Response
@@ -17,6 +17,7 @@ from dkronpy.api.base.responses import HttpError, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import RunId, RunSchema, Timestamp, describe_run
 from dkronpy.api.jobs.placement import candidates_of
+from dkronpy.api.jobs.validation import find_outdated_servers
 from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
 from dkronpy.core.model.auth.roles import Permission
@@ -25,6 +26,7 @@ from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, TriggerOrigin
+from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
 from dkronpy.core.planner.chains import find_reachable, find_side_parents
 from dkronpy.core.planner.run import Run
 from dkronpy.core.related_runs.reruns import NodeChoice, RerunError, RunSeries, build_rerun, choose_nodes, rerun_command
@@ -34,8 +36,6 @@ from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.writing import check_startable
 from dkronpy.util.plain_text import join_names
-
-_RELEASES_WITHOUT_RERUNS: Final = ("0.1.", "0.2.", "0.3.")
 
 
 class RerunSchema(msgspec.Struct, frozen=True):
@@ -121,9 +121,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
 
     def _check_servers(self) -> None:
         """Refuse a rerun while a server could become the leader that would take it for a request to run now."""
-        servers = (member for member in self._cluster.members() if member.is_server and member.is_alive)
-        old = sorted(one.name for one in servers if one.tags.get("version", "").startswith(_RELEASES_WITHOUT_RERUNS))
-        if old:
+        if old := find_outdated_servers(self._cluster.members(), RELEASES_UP_TO_0_3):
             raise RerunError("run", f"servers up to 0.3.0 can't run a job again: upgrade {join_names(old)} first")
 
     async def _find_runs(self, request: Request, name: str, id: str | None) -> tuple[Run, Run]:
@@ -206,6 +204,9 @@ class RerunRoutes(ContextResource, tag="jobs"):
     def _find_warnings(self, job: Job, run: Run) -> Iterator[str]:
         if lost := [one.node for one in run.last_attempts() if one.state is ExecutionState.LOST]:
             yield f"the run was lost on {join_names(lost)}, so it may have done its work"
+        parents = () if run.origin is None else run.origin.parents
+        if former := [parent.job for parent in parents if parent.return_data and parent.job not in job.parents]:
+            yield f"the job no longer runs after {join_names(former)}, so it doesn't get that return data again"
         if run.first.reason == Reason.SHADOW:
             yield "the job was a shadow then, so its old scheduler may have done the work"
         if (pause := self._context.shown_pause) is not None and pause.is_active and job.name in self._mirror.dependents:

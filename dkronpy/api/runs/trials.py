@@ -23,7 +23,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import IdempotentRequest
 from dkronpy.core.model.requests import parse_trigger, to_trigger
 from dkronpy.core.model.unknown_fields import find_unknown_fields
-from dkronpy.core.options.later_options import RELEASES_WITHOUT_SCRIPTS
+from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.writing import check_startable
 
@@ -76,7 +76,7 @@ class TrialRoutes(ContextResource, tag="jobs"):
 
     def _check_can_run(self, job: Job) -> None:
         check_startable(job)
-        if names := find_outdated_servers(self._cluster.members(), RELEASES_WITHOUT_SCRIPTS):
+        if names := find_outdated_servers(self._cluster.members(), RELEASES_UP_TO_0_3):
             raise HttpError(409, f"servers of an earlier release can't try a job: upgrade {', '.join(names)} first")
         if not candidates_of(self._services).for_job(job).alive:
             refusals = [message for _, message in refusal_warnings(self._services)(job)]

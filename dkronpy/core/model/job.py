@@ -245,6 +245,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     empty_concurrency: Annotated[bool, READ_ONLY] = False
     """Whether `concurrency` was written as "". Terraform plans a change unless it reads that back, and earlier releases
     can't read it from the store."""
+    private_parents: Annotated[tuple[str, ...], READ_ONLY] = ()
+    """The parents whose output the author of this revision may not read. The job doesn't get their return data."""
     handover: Annotated[CutoverMarker | None, READ_ONLY] = None
     stored_disabled: Annotated[bool, READ_ONLY] = False
     """Only in the store: `disabled` is set just for earlier releases, which would run the job. See `storable`."""

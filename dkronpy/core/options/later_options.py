@@ -9,7 +9,7 @@ from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.options.script import runs_script
 from dkronpy.core.values.environment import is_url_with_secrets
 
-RELEASES_WITHOUT_SCRIPTS: Final = frozenset({"0.1.0", "0.2.0", "0.3.0"})
+RELEASES_UP_TO_0_3: Final = frozenset({"0.1.0", "0.2.0", "0.3.0"})
 
 
 def find_script_option(executor: str, config: Mapping[str, str]) -> str:

@@ -25,7 +25,7 @@ from dkronpy.core.model.runs.trial import is_trial_of
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.external_runs import decide_external_fire, is_reported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
-from dkronpy.core.planner.placement.chain_variables import build_chain_env, build_parents_file
+from dkronpy.core.planner.placement.chain_variables import build_chain_env, build_parents_file, without_private_data
 from dkronpy.core.planner.placement.targeting import build_automatic_env
 from dkronpy.core.planner.results import count_missed
 from dkronpy.core.planner.run import Run
@@ -258,6 +258,7 @@ def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, executio
     """Add the dispatch for an execution to the step. The leader sends it after the commit."""
     env = build_automatic_env(job, execution, scheduler.states.get(job.name), scheduler.epoch)
     env.update(scheduler.env)
+    execution = without_private_data(execution, job)
     message = Dispatch(
         *execution.key,
         job.executor,

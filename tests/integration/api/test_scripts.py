@@ -144,3 +144,17 @@ async def test_a_trial_gets_no_results_that_its_user_may_not_read(signed_in: Sig
     origin, (warning,) = await try_step(await signed_in.token("ann", "ours", "glance"), signed_in.node)
     assert not origin.parents
     assert "roles" in warning
+
+
+@pytest.mark.parametrize("path", ["/v1/jobs", "/v1/apply"])
+async def test_a_saved_step_notes_the_parents_that_its_author_may_not_read(signed_in: SignedIn, path: str) -> None:
+    await signed_in.role("ours", level="editor", jobs=["step"])
+    await signed_in.role("glance", level="viewer", jobs=["a"], output=False)
+    await signed_in.role("read", level="viewer", jobs=["a"], output=True)
+    await signed_in.job("a")
+    for role, private in (("glance", ("a",)), ("read", ())):
+        user = await signed_in.token(role, "ours", role)
+        step = {**STEP, "script": f"echo {role} $PARENT_DATA\n"}
+        response = await user.post(path, json=step if path == "/v1/jobs" else {"jobs": [step]})
+        assert ("no return data from a" in await response.text()) == bool(private)
+        assert signed_in.node.mirror.jobs["step"].value.private_parents == private

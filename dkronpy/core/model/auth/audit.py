@@ -14,7 +14,17 @@ MAX_DETAIL_CHARS: Final = 200
 JOB_OBJECT_KINDS: Final = frozenset({"job", "run", "backfill", "link", "ping", "silence"})
 """The values of `ObjectKind` for which an event's `name` is the name of a job."""
 _SERVER_SET_FIELDS: Final = frozenset(
-    {"since", "created", "by", "removed_from", "holiday_days", "sealed", "empty_concurrency", "handover"}
+    {
+        "since",
+        "created",
+        "by",
+        "removed_from",
+        "holiday_days",
+        "sealed",
+        "empty_concurrency",
+        "private_parents",
+        "handover",
+    }
 )
 """These fields say nothing about what a user has changed."""
 

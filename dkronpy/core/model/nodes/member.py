@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
-from dkronpy.core.options.later_options import RELEASES_WITHOUT_SCRIPTS, find_script_option
+from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3, find_script_option
 
 EXECUTORS_TAG: Final = "dkron_executors"
 """The tag that lists a node's executors, separated by commas, except the ones that every node has. A leading `-` marks
@@ -60,7 +60,7 @@ class Member(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def predates_scripts(self) -> bool:
-        return self.tags.get("dkron_version") in RELEASES_WITHOUT_SCRIPTS
+        return self.tags.get("dkron_version") in RELEASES_UP_TO_0_3
 
     @property
     def may_refuse(self) -> bool:

@@ -8,7 +8,9 @@ from collections.abc import Iterator
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 
@@ -18,6 +20,19 @@ MAX_ECS_VARIABLES_BYTES: Final = 2000
 """ECS refuses a task whose command and variables exceed 8 kB together."""
 _OVERHEAD_BYTES: Final = 24
 _UNUSABLE_CHAR_PATTERN: Final = re.compile(r"[^A-Za-z0-9]")
+
+
+def without_private_data(execution: Execution, job: Job) -> Execution:
+    """Return the execution without the return data that the job's author may not read. That includes the data of a
+    former parent, which a rerun still carries, because the author's roles were not checked for it."""
+    if (origin := execution.origin) is None or not origin.parents:
+        return execution
+    readable = set(job.parents).difference(job.private_parents)
+    parents = (
+        replace(run, return_data={}, incomplete=True) if run.return_data and run.job not in readable else run
+        for run in origin.parents
+    )
+    return replace(execution, origin=replace(origin, parents=tuple(parents)))
 
 
 def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:

@@ -120,8 +120,8 @@ async def test_refusals_say_what_to_do(
 
 async def test_a_server_that_would_run_the_job_for_now_is_named(node: ApiNode, api: TestClient) -> None:
     await prepare(node, api, ran())
-    node.cluster.others.append(Member("old-agent", "127.0.0.1", 1, {"version": "0.3.0"}))
-    node.cluster.others.append(Member("old", "127.0.0.1", 1, {"version": "0.3.0", "server": "true"}))
+    node.cluster.others.append(Member("old-agent", "127.0.0.1", 1, {"dkron_version": "0.3.0"}))
+    node.cluster.others.append(Member("old", "127.0.0.1", 1, {"dkron_version": "0.3.0", "dkron_server": "true"}))
     assert "upgrade old first" in await problem(await api.post(RERUN), 409)
 
 

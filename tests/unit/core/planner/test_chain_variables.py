@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 
+from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun, TriggerOrigin
-from dkronpy.core.planner.placement.chain_variables import build_chain_env, build_parents_file
+from dkronpy.core.planner.placement.chain_variables import build_chain_env, build_parents_file, without_private_data
 from dkronpy.core.values.units import SECOND
 
 
@@ -48,3 +50,14 @@ def test_the_longest_values_make_room() -> None:
     step = after(parent("a", {"long": "x" * 7000, "short": 1}))
     assert data_of(step, "ecs") == {"PARENT_DATA_SHORT": "1", "PARENT_A_DATA_SHORT": "1"}
     assert len(data_of(step)) == 4
+
+
+def test_a_step_gets_no_data_of_private_or_former_parents() -> None:
+    job = Job("step", depends_on=Dependency((Parent("open"), Parent("private"))), private_parents=("private",))
+    runs = [parent(name, {"key": name}) for name in ("open", "private", "former")]
+    file = json.loads(build_parents_file(without_private_data(after(*runs), job)))
+    assert [(run["return_data"], run["incomplete"]) for run in file.values()] == [
+        ({"key": "open"}, False),
+        (None, True),
+        (None, True),
+    ]
