@@ -125,7 +125,8 @@ def end_execution(
     refused = report is not None and report.refused
     next_attempt, no_retry_reason = _next_attempt(scheduler, run, job, result, now, refused=refused)
     if next_attempt is not None and killed_by is not None:  # It has failed just before its kill arrived.
-        next_attempt, no_retry_reason = None, "no attempt follows, because it was being killed"
+        next_attempt = None
+        no_retry_reason = "no attempt follows, because it was being killed"
     if no_retry_reason:
         result = replace(result, error="; ".join(filter(None, (result.error, no_retry_reason))))
     step.results.append((result, report))
