@@ -27,7 +27,7 @@ from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, TriggerOrigin
 from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
-from dkronpy.core.planner.chains import find_reachable, find_side_parents
+from dkronpy.core.planner.chains import find_reachable, find_side_parents, find_steps
 from dkronpy.core.planner.run import Run
 from dkronpy.core.related_runs.reruns import NodeChoice, RerunError, RunSeries, build_rerun, choose_nodes, rerun_command
 from dkronpy.core.schedule.wording import job_time_formatter
@@ -160,7 +160,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
 
         failure = series.newest_open_failure()
         jobs = self._mirror.jobs
-        steps = find_reachable(name, lambda job: self._mirror.dependents.get(job, ()))
+        steps = find_steps(name, self._mirror.dependents)
         steps |= find_reachable(name, lambda job: jobs[job].value.parents if job in jobs else ())
         for step in sorted(filter(self._visibility_of(request).sees, steps)):
             if is_failing(step, failure.group if failure else 0) and not is_failing(name):

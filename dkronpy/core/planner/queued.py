@@ -9,7 +9,15 @@ import heapq
 from collections.abc import Sequence
 
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
-from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Obstacle, Reason, Trigger
+from dkronpy.core.model.runs.execution import (
+    AUTOMATIC_TRIGGERS,
+    USER_TRIGGERS,
+    Execution,
+    ExecutionState,
+    Obstacle,
+    Reason,
+    Trigger,
+)
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.external_runs import mark_unreported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
@@ -53,7 +61,7 @@ def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
 def is_stopped_by_disabling(scheduler: SchedulerState, job: Job, run: Execution) -> bool:
     """Return whether a run may not begin because its job is disabled. Runs that somebody has asked for still may."""
     is_disabled = job.disabled and job.name not in scheduler.suspended_jobs
-    return is_disabled and run.trigger in (Trigger.SCHEDULE, Trigger.PARENT) and not job.is_external
+    return is_disabled and run.trigger in AUTOMATIC_TRIGGERS and not job.is_external
 
 
 def _skip_runs_of_disabled_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:

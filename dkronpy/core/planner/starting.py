@@ -13,6 +13,7 @@ from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import (
+    AUTOMATIC_TRIGGERS,
     FIRE_TRIGGERS,
     USER_TRIGGERS,
     Execution,
@@ -37,7 +38,6 @@ from dkronpy.core.values.units import TimeNs
 MAX_QUEUED_TRIGGERS: Final = 100
 """How many triggered runs can wait for a concurrency group, even if the job's `queue_limit` is lower."""
 
-_AUTOMATIC_TRIGGERS: Final = frozenset({Trigger.SCHEDULE, Trigger.PARENT})
 _REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 
 
@@ -181,7 +181,7 @@ def _queue_refusal(
             max_queued = max(max_queued, MAX_QUEUED_TRIGGERS)
     match job.concurrency:
         case Concurrency.FORBID if (
-            not queued and trigger in _AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job)
+            not queued and trigger in AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job)
         ):
             return None  # A backfill or a rerun must not cause a current run to be skipped.
         case Concurrency.FORBID if queued or job.name in scheduler.runs.in_flight:

@@ -148,6 +148,8 @@ class Trigger(StrEnum):
 
 FIRE_TRIGGERS = frozenset({Trigger.SCHEDULE, Trigger.BACKFILL})
 """The triggers whose runs belong to a fire."""
+AUTOMATIC_TRIGGERS = frozenset({Trigger.SCHEDULE, Trigger.PARENT})
+"""The triggers that start a run without a request."""
 USER_TRIGGERS = frozenset({Trigger.MANUAL, Trigger.CREATE, Trigger.BACKFILL})
 """The triggers with which users try a job, or make up for its runs."""
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import last_finished_execution
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import AUTOMATIC_TRIGGERS, Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.counters import DURATION_SAMPLE_SIZE
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -28,7 +28,6 @@ _MIN_DURATION_LIMIT_NS: Final = 600 * SECOND
 """A shorter run never takes too long, unless its job sets `expected`."""
 _DEFAULT_DURATION_LIMIT_NS: Final = DAY
 """This limit applies while a job has too few runs to show its usual duration."""
-_AUTOMATIC_TRIGGERS: Final = frozenset({Trigger.SCHEDULE, Trigger.PARENT})
 _QUEUED_REASONS: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
 
 
@@ -114,7 +113,7 @@ def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeN
             earlier = f"earlier runs took at most {format_whole_seconds(longest)}"
             usual = earlier if longest else "no earlier run has succeeded"
         return OutageKind.LONG, f"it has been running for {format_whole_seconds(now - execution.started)}; {usual}"
-    if execution.trigger not in _AUTOMATIC_TRIGGERS or execution.attempt > 1 or execution.reason == Reason.NO_REPORT:
+    if execution.trigger not in AUTOMATIC_TRIGGERS or execution.attempt > 1 or execution.reason == Reason.NO_REPORT:
         return None  # an external run that has not reported (NO_REPORT) has its own deadline
     if execution.is_for_past:
         return None  # like the backfill or the rerun that it follows, it waits for its turn
