@@ -13,7 +13,8 @@ from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
 from dkronpy.cli.base.output import format_pairs
 from dkronpy.cli.base.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_relative
-from dkronpy.cli.jobs.apply import InvalidJobError, check_job, print_changes
+from dkronpy.cli.jobs.apply.changes import print_changes
+from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
 from dkronpy.cli.jobs.scripts import find_local_file, read_script
 from dkronpy.cli.jobs.secret_files import SecretFiles
 from dkronpy.client import Conflict, NotFound

@@ -12,7 +12,8 @@ from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
 from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
-from dkronpy.cli.jobs.apply import InvalidJobError, check_job, format_diff, print_changes
+from dkronpy.cli.jobs.apply.changes import format_diff, print_changes
+from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
 from dkronpy.cli.jobs.scripts import embed_script, read_script
 from dkronpy.client import Conflict, Job, NotFound
 

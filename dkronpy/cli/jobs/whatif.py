@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable, add_time
-from dkronpy.cli.jobs.apply import locate_problem, read_files, split_documents
+from dkronpy.cli.jobs.apply.files import locate_problem, read_files, split_documents
 from dkronpy.client import NotFound, Refused
 
 if TYPE_CHECKING:

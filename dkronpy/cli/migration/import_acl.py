@@ -12,7 +12,7 @@ from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.base.parser import CommandParser, add_flag
 
 if TYPE_CHECKING:
-    from dkronpy.cli.jobs.apply_kinds import PlannedChange
+    from dkronpy.cli.jobs.apply.kinds import PlannedChange
     from dkronpy.features.migration.sources.dkron.acl_roles import PolicyRoles
 
 _HELP_DETAILS: Final = """\
@@ -36,7 +36,7 @@ def add_command_to(group: CommandParser) -> None:
 
 
 def import_acl(context: CommandContext, arguments: Namespace) -> ExitCode:
-    from dkronpy.cli.jobs.apply_kinds import write_change
+    from dkronpy.cli.jobs.apply.kinds import write_change
 
     with as_usage_error("nothing was changed: "):
         imported = _read_policy_files(arguments.files)
@@ -67,7 +67,7 @@ def _read_policy_files(names: Sequence[str]) -> list[PolicyRoles]:
 
 def _plan_roles(context: CommandContext, imported: Sequence[PolicyRoles]) -> dict[str, PlannedChange]:
     """Check each role, and compare it with the server's. Raises ValueError."""
-    from dkronpy.cli.jobs.apply_kinds import plan_change
+    from dkronpy.cli.jobs.apply.kinds import plan_change
     from dkronpy.util.files.documents import FileDocument
 
     documents: dict[str, FileDocument] = {}

@@ -1,0 +1,7 @@
+"""`dkron apply`: `files.py` reads the files, `command.py` sends them, and `changes.py` prints the result."""
+
+from __future__ import annotations
+
+from dkronpy.cli.jobs.apply.command import add_commands, add_commands_to
+
+__all__ = ["add_commands", "add_commands_to"]

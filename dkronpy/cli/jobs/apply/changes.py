@@ -1,0 +1,88 @@
+"""Prints what has changed, or would change. A row is the report on one object."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
+from dkronpy.cli.jobs.schedules import describe_fire
+
+if TYPE_CHECKING:
+    pass
+
+_DIFF_STYLES: Final = {"-": "red", "+": "green", " ": "dim", "@": "cyan"}
+_MAX_PRINTED_WARNINGS: Final = 20
+
+
+def print_changes(context: CommandContext, rows: Sequence[Mapping[str, Any]], *, detailed: bool) -> None:
+    """Print what happened to each object, or what would happen."""
+    output = context.output
+    if output.format.is_structured:
+        output.print_data(rows)
+    elif output.format is OutputFormat.TABULAR:
+        shown = ({**row, "name": _format_label(row), "fields": ",".join(_list_fields(row))} for row in rows)
+        output.print_rows(shown, Listing(keys="name action fields"), "")
+    else:
+        for row in rows:
+            fields = f" ({', '.join(_list_fields(row))})" if row["action"] == "changed" and not detailed else ""
+            output.print_line(sanitize(f"{row['action']:9} {_format_label(row)}{fields}"), state_style(row["action"]))
+            if detailed:
+                for text, style in format_diff(row):
+                    output.print_line(text, style)
+    for row in rows:
+        if "problem" in row:
+            context.warn(f"{_format_label(row)}: {row['problem']}")
+    warnings = [(_format_label(row), warning) for row in rows for warning in row.get("warnings", ())]
+    for label, warning in warnings[:_MAX_PRINTED_WARNINGS]:
+        context.warn(f"warning: {label}: {warning['field']}: {warning['message']}")
+    if len(warnings) > _MAX_PRINTED_WARNINGS:
+        context.note(f"dkron: {len(warnings) - _MAX_PRINTED_WARNINGS} more warnings: --format json shows all")
+
+
+def _format_label(row: Mapping[str, Any]) -> str:
+    """Return the name, with the kind unless it is a job: `group/database`."""
+    return row["name"] if row["kind"] == "job" else f"{row['kind']}/{row['name']}"
+
+
+def _list_fields(row: Mapping[str, Any]) -> list[str]:
+    return [change["field"] for change in row["changes"]]
+
+
+def _diff_lines(old: object, new: object) -> list[str]:
+    """Return the lines of two values, each after a sign. Of two texts, only the surroundings of changes remain."""
+    from difflib import unified_diff
+
+    before = _lines_of(old)
+    after = _lines_of(new)
+    if before == after or len(before) < 2 or len(after) < 2:
+        return [*(f"-{line}" for line in before), *(f"+{line}" for line in after)]
+    _, _, *lines = unified_diff(before, after, lineterm="")
+    return [re.sub(r"^@@ \S+ \+(\d+).*", r"@line \1", line) for line in lines]
+
+
+def _lines_of(value: object) -> list[str]:
+    if value in (None, ""):
+        return []
+    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    return text.removesuffix("\n").expandtabs(4).split("\n")
+
+
+def format_diff(row: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield (line, style) pairs that show the old and new values of an object, and the next times that a job is due."""
+    for change in row["changes"]:
+        yield f"    {sanitize(change['field'])}:", ""
+        for line in _diff_lines(change["old"], change["new"]):
+            yield f"      {line[0]} {sanitize(line[1:])}".rstrip(), _DIFF_STYLES[line[0]]
+    fires = row.get("fires", {})
+    before, after = ([describe_fire(fire) for fire in fires.get(key, ())] for key in ("old", "new"))
+    if before or after:
+        yield "    next fires:", ""
+    if before == after:
+        yield from ((f"        {fire}", "dim") for fire in after)
+    else:
+        yield from ((f"      - {fire}", "red") for fire in before)
+        yield from ((f"      + {fire}", "green") for fire in after)

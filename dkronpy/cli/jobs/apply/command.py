@@ -1,0 +1,213 @@
+"""Implements `dkron apply` and `dkron job apply`, which create or replace jobs and related objects from files.
+
+Everything is validated before anything is written. The server validates and writes all jobs in one request. For each
+other object, such as a calendar, `kinds.py` plans the change. A row is the report on one object."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.cli.base.output import OutputFormat
+from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
+from dkronpy.cli.jobs.apply.changes import print_changes
+from dkronpy.cli.jobs.apply.files import JOB_INDEX_PATTERN, locate_problem, read_files, split_documents
+from dkronpy.cli.jobs.shadows import require_shadow_support
+from dkronpy.client import NotFound, Refused, Unavailable
+
+if TYPE_CHECKING:
+    from dkronpy.cli.jobs.apply.kinds import PlannedChange
+    from dkronpy.client import Applied, WhatIf
+    from dkronpy.util.files.documents import FileDocument
+
+_HELP_DETAILS = """\
+Files are YAML or JSON: one job, a list of jobs, or several documents; - reads
+standard input. A directory stands for all .yml, .yaml and .json files in it.
+Documents with kind: group, calendar, channel, role or settings define those.
+A job's script_file names a script by its path from the job's file.
+
+Fields that a file leaves out get their defaults, but a shadow stays one. Jobs
+that no file names stay as they are. If anything is invalid, nothing is written.
+A job that someone else changes in the meantime is not overwritten."""
+_MIN_JOBS_FOR_PROGRESS: Final = 1000
+"""The server needs seconds for this many jobs, so the command shows a progress line."""
+
+
+def add_commands(commands: CommandParser) -> None:
+    summary = "create or replace jobs, groups, calendars, channels, roles and settings from files"
+    _add_apply(commands, "dkron apply", summary)
+
+
+def add_commands_to(group: CommandParser) -> None:
+    _add_apply(group, "dkron job apply", "create or replace jobs from files")
+
+
+def _add_apply(commands: CommandParser, name: str, summary: str) -> None:
+    command = commands.add_command("apply", apply_files, summary)
+    command.details = _HELP_DETAILS
+    command.examples = [
+        f"{name} jobs.yml --dry-run",
+        f"dkron job show backup --format yaml | sed 's/30 2/30 3/' | {name} -",
+    ]
+    command.add_argument("files", metavar="FILE", nargs="+")
+    add_flag(command, "--dry-run", "only show what would change, also in the next month's runs")
+
+
+def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
+    problems: list[str] = []
+    jobs, plans = split_documents(context, read_files(context, arguments.files), problems)
+    rows: list[Any] = []
+    # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
+    # server writes no job if one is invalid.
+    if arguments.dry_run or problems or any(plan.old != plan.new for plan in plans):
+        rows = _send_jobs(context, jobs, problems, dry_run=True, plans=plans)
+    if arguments.dry_run:
+        _print_dry_run(context, jobs, plans, rows)
+        return ExitCode.OK
+    results: list[Any] = []
+    try:
+        for plan in _plan_escalation_targets(plans):
+            _write_plan(context, plan)
+        for plan in plans:
+            _write_plan(context, plan)
+            results.append(plan.to_row())
+        results += _send_jobs(context, jobs, [], dry_run=False, plans=plans)
+    finally:
+        if results:
+            print_changes(context, [row for row in results if row["action"] != "failed"], detailed=False)
+            note_disabled_by_changes(context, results)
+    if failed := [row for row in results if row["action"] == "failed"]:
+        hint = f"{len(failed)} jobs were not written: apply again"
+        raise CommandError(failed[0]["problem"], ExitCode.UNREACHABLE, (hint,))
+    return ExitCode.FAILED if any("problem" in row for row in results) else ExitCode.OK
+
+
+def _print_dry_run(
+    context: CommandContext, jobs: Sequence[FileDocument], plans: Sequence[PlannedChange], rows: Sequence[Any]
+) -> None:
+    """Print the changes to the definitions, and to the runs. The tabular format has no place for the latter."""
+    response = None if context.output.format is OutputFormat.TABULAR else _fetch_run_changes(context, jobs, plans, rows)
+    runs = {job["name"]: {"runs": job} for job in response["jobs"]} if response else {}
+    rows = [*(plan.to_row() for plan in plans), *(row | runs.get(row["name"], {}) for row in rows)]
+    print_changes(context, rows, detailed=True)
+    if response and context.output.format is OutputFormat.PRETTY:
+        from dkronpy.cli.jobs.whatif_report import print_report
+
+        context.output.print_line()
+        print_report(context, response)
+
+
+def _fetch_run_changes(
+    context: CommandContext, jobs: Sequence[FileDocument], plans: Sequence[PlannedChange], rows: Sequence[Any]
+) -> WhatIf | None:
+    """Ask the server how the next month's runs would change. Return None if no job or calendar would be written, or if
+    the server refuses the request."""
+    unaffected = {row["name"] for row in rows if row["action"] not in ("created", "changed")}
+    request: dict[str, Any] = {
+        "jobs": [job.value for job in jobs if str(job.value["name"]) not in unaffected],
+        "calendars": {plan.name: plan.document for plan in plans if plan.kind == "calendar" and plan.old != plan.new},
+    }
+    if not any(request.values()):
+        return None
+    try:
+        # JSON and YAML output has no place for the busiest minutes, so the server need not count them.
+        return context.client.what_if(request | ({"busiest": 0} if context.output.format.is_structured else {}))
+    except Refused as error:
+        why = f"{context.client.url} runs an older version" if isinstance(error, NotFound) else error
+        context.warn(f"the changes to the next month's runs are not shown: {why}")
+        return None
+
+
+def _send_jobs(
+    context: CommandContext,
+    jobs: Sequence[FileDocument],
+    problems: list[str],
+    *,
+    dry_run: bool,
+    plans: Sequence[PlannedChange],
+) -> list[Any]:
+    """Send the jobs, and return a row for each. Raises CommandError with the earlier `problems` and the server's."""
+    pending_objects: dict[str, Any] = {}
+    if dry_run:
+        # The jobs may refer to calendars and channels that have not been written yet.
+        pending_objects["calendars"] = {plan.name: plan.document for plan in plans if plan.kind == "calendar"}
+        pending_objects["channels"] = [plan.name for plan in plans if plan.kind == "channel"]
+    rows: list[Any] = []
+    try:
+        if jobs:
+            with ProgressLine("checking jobs:" if dry_run else "checking and writing jobs:") as progress:
+                if len(jobs) >= _MIN_JOBS_FOR_PROGRESS:
+                    progress.update(len(jobs))
+                rows = _apply(context, [job.value for job in jobs], dry_run=dry_run, **pending_objects)
+    except Refused as error:
+        if error.status != 400 or not error.errors:
+            raise
+        problems += [locate_problem(field.field, field.message, jobs) for field in error.errors]
+    if problems:
+        outcome = "nothing was written" if dry_run or not plans else "no job was written"
+        raise UsageError(f"{outcome}: the files have errors", problems)
+    return rows
+
+
+def _apply(context: CommandContext, jobs: Sequence[Mapping[str, Any]], **options: Any) -> list[Applied]:
+    if any(job.get("shadow") for job in jobs):
+        require_shadow_support(context)
+    try:
+        return [*context.client.apply(jobs, **options)]
+    except NotFound:
+        message = f"{context.client.url} runs an older version, which can't check jobs in this way: upgrade it"
+        raise CommandError(message, ExitCode.FAILED) from None
+    except Refused as error:
+        for option in ("script", "env_file"):
+            if any(field.endswith(f".{option}") for field, _ in error.errors) and not _knows_option(context, option):
+                raise CommandError(f"{context.client.url} runs an older version without {option}: upgrade it") from None
+        raise
+
+
+def _knows_option(context: CommandContext, name: str) -> bool:
+    return any(option["name"] == name for option in context.client.executor("shell")["options"])
+
+
+class InvalidJobError(Exception):
+    """A job is invalid. `errors` holds pairs of a field and a message."""
+
+    def __init__(self, errors: Sequence[tuple[str, str]]) -> None:
+        super().__init__("\n".join(f"{field}: {message}" if field else message for field, message in errors))
+        self.errors = errors
+
+
+def check_job(context: CommandContext, job: Mapping[str, Any], secrets: Sequence[str] = ()) -> Applied:
+    """Validate a job on the server as if `secrets` existed, and return what would change. Raises InvalidJobError."""
+    try:
+        return _apply(context, [job], dry_run=True, secrets=secrets)[0]
+    except Refused as error:
+        if error.status != 400 or not error.errors:
+            raise
+        problems = [(JOB_INDEX_PATTERN.sub("", field), message) for field, message in error.errors]
+        raise InvalidJobError(problems) from error
+
+
+def _plan_escalation_targets(plans: Sequence[PlannedChange]) -> list[PlannedChange]:
+    """Return plans that create the new channels to which other channels escalate, because those must exist first. The
+    plans leave out the channels' own escalations, since two channels may name each other."""
+    channels = [plan for plan in plans if plan.kind == "channel"]
+    targets = {name for plan in channels for name in (plan.new.get("escalate") or {}).get("to", ())}
+    return [plan.without("escalate") for plan in channels if plan.old is None and plan.name in targets]
+
+
+def _write_plan(context: CommandContext, plan: PlannedChange) -> None:
+    """Write an object other than a job, if it has changed. Record a refusal in `plan.problem`."""
+    from dkronpy.cli.jobs.apply.kinds import write_change
+
+    if plan.old == plan.new:
+        return
+    try:
+        write_change(context.client, plan)
+    except Unavailable:
+        raise
+    except Refused as error:
+        plan.problem = "; ".join(f"{field.field}: {field.message}" for field in error.errors) or str(error)

@@ -1,0 +1,135 @@
+"""Reads the files of `dkron apply`, and tells jobs from other documents."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Final, cast
+
+from dkronpy.cli.base.context import CommandContext, UsageError, as_usage_error
+from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.cli.jobs.scripts import embed_script, find_local_file
+
+if TYPE_CHECKING:
+    from dkronpy.cli.jobs.apply.kinds import PlannedChange
+    from dkronpy.util.files.documents import FileDocument
+
+_NON_JOB_KINDS: Final = ("group", "calendar", "channel", "role", "settings")
+JOB_INDEX_PATTERN: Final = re.compile(r"jobs\.([0-9]+)\.?")
+"""Matches the start of a field path in the server's errors, such as `jobs.3.` for the fourth job of the request."""
+
+
+def read_files(context: CommandContext, names: Sequence[str]) -> list[FileDocument]:
+    """Return the documents of these files and directories, with the scripts that they name. Raises CommandError."""
+    from dkronpy.cli.base.files import list_document_files
+
+    files = [file for name in names for file in list_document_files(name)]
+    return [_with_script(context, document, os.path.dirname(file)) for file in files for document in _read_file(file)]
+
+
+def _with_script(context: CommandContext, document: FileDocument, folder: str) -> FileDocument:
+    place, job = document
+    if not isinstance(job, dict) or job.get("kind", "job") != "job":
+        return document
+    try:
+        job = embed_script(job, folder)
+    except UsageError as error:
+        raise UsageError(f"{place}: {error}") from error
+    if file := find_local_file(job, folder):
+        fix = f"To send it along, write script_file: {file} instead"
+        context.warn(f"warning: {place}: {file} is a file here, which nodes won't find. {fix}")
+    return document._replace(value=job)
+
+
+def _read_file(name: str) -> list[FileDocument]:
+    """Return the documents of a file. Raises CommandError if it is unreadable, or for example a crontab."""
+    from dkronpy.cli.base.files import display_name, read_input_file
+    from dkronpy.util.files.documents import read_documents
+    from dkronpy.util.files.kinds import kind_of_document, kind_of_text
+
+    source = display_name(name)
+    text = read_input_file(name)
+    if kind := kind_of_text(text, source):
+        raise UsageError(f"{source} is {kind}")
+    with as_usage_error(), ProgressLine(f"reading {source}, kB") as progress:
+        documents = read_documents(text, source, lambda done, total: progress.update(done >> 10, total >> 10))
+    for document in documents:
+        if kind := kind_of_document(document.value, source):
+            raise UsageError(f"{document.location} is {kind}")
+    if not documents:
+        raise UsageError(f"{source} is empty")
+    return [part for document in documents for part in _unwrap_job_list(document)]
+
+
+def _unwrap_job_list(document: FileDocument) -> list[FileDocument]:
+    """Split `jobs: […]` into a document for each job. Raises CommandError for similar layouts that aren't supported."""
+    if not isinstance(document.value, dict) or "name" in document.value:
+        return [document]
+    value = cast("dict[Any, Any]", document.value)
+    jobs: object = value.get("jobs", value)
+    if isinstance(jobs, list) and len(value) == 1:
+        items = enumerate(cast("list[object]", jobs), 1)
+        return [document._replace(location=f"{document.location}, item {index}", value=item) for index, item in items]
+    if isinstance(jobs, dict) and (job_key := _find_job_key(cast("dict[Any, Any]", jobs))):
+        problem = f"write a list of jobs, each with its name: - name: {job_key}"
+    elif "jobs" not in value:
+        return [document]
+    elif isinstance(jobs, list):
+        others = ", ".join(str(key) for key in value if key != "jobs")
+        problem = f"remove {others}, or write the jobs in a file of their own"
+    else:
+        problem = "jobs: must be a list of jobs, each with a name"
+    raise UsageError(f"{document.location}: {problem}")
+
+
+def _find_job_key(fields: dict[Any, Any]) -> str:
+    """Detect jobs that are written as a mapping from name to job. Return the first such name, or an empty text."""
+    jobs = (key for key, job in fields.items() if isinstance(job, dict) and ("schedule" in job or "executor" in job))
+    return str(next(jobs, ""))
+
+
+def split_documents(
+    context: CommandContext, documents: Sequence[FileDocument], problems: list[str]
+) -> tuple[list[FileDocument], list[PlannedChange]]:
+    """Return the documents that are jobs, and a planned change for each other document. Append errors to `problems`."""
+    jobs: list[FileDocument] = []
+    plans: list[PlannedChange] = []
+    places: dict[tuple[str, object], str] = {}
+    objects = (document.value for document in documents if isinstance(document.value, dict))
+    channels = {str(value.get("name")) for value in objects if value.get("kind") == "channel"}
+    for document in documents:
+        place, value = document
+        if not isinstance(value, dict):
+            fix = "YAML or JSON that begins with a name" if isinstance(value, str) else "an object with a name"
+            problems.append(f"{place}: not a job: write {fix}")
+            continue
+        data = cast("dict[str, Any]", value)
+        kind = str(data.get("kind", "job"))
+        name = data.get("name", "")
+        label = str(name) if kind == "job" else f"{kind}/{name}"
+        if kind not in ("job", *_NON_JOB_KINDS):
+            problems.append(f"{place}: kind: unknown kind {kind!r}; use job, {', '.join(_NON_JOB_KINDS)}")
+        elif name and (kind, str(name)) in places:
+            problems.append(f"{place}: {label}: is also in {places[kind, str(name)]}; keep one of them")
+        elif kind == "job":
+            jobs.append(document._replace(value={key: data[key] for key in data if key != "kind"}))
+        else:
+            from dkronpy.cli.jobs.apply.kinds import plan_change
+
+            try:
+                plans.append(plan_change(context.client, document, channels))
+            except ValueError as error:
+                problems.extend(f"{place}: {line}" for line in str(error).splitlines())
+        places.setdefault((kind, str(name)), place)
+    return jobs, plans
+
+
+def locate_problem(field: str, message: str, jobs: Sequence[FileDocument]) -> str:
+    """Prefix an error from the server with the file position and the name of the job that it concerns."""
+    match = JOB_INDEX_PATTERN.match(field)
+    if match is None:
+        return f"{field}: {message}" if field else message
+    place, value = jobs[int(match[1])]
+    name = value.get("name")
+    return f"{place}: {f'{name}: ' if name else ''}{field[match.end() :] or 'the job'}: {message}"
