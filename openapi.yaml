@@ -5519,7 +5519,7 @@ components:
       schema: {type: string}
     Take:
       name: take
-      description: Take the object over if a directory on the servers defines it.
+      description: Detach the object from the directory on the servers that defines it.
       in: query
       allowEmptyValue: true
       schema: {type: string}

@@ -61,7 +61,7 @@ COMMAND_MODULES_BY_SECTION: Final = {
     "data": {
         "import": "migration.imports",
         "compare": "migration.compare",
-        "take": "migration.cutover",
+        "cut-over": "migration.cutover",
         "give-back": "migration.cutover",
         "backup": "cluster.backup",
         "restore": "cluster.backup",

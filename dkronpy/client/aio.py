@@ -109,7 +109,7 @@ class AsyncClient:
         return await self._request("GET", f"{_job_path(name)}/changes")
 
     async def take_job(self, name: str) -> shapes.Job:
-        """Take over a job that a directory on the servers defines, so that the API can change it."""
+        """Detach a job from the directory on the servers that defines it, so that the API can change it."""
         return await self._request("PATCH", _job_path(name), query={"take": "true"}, body={})
 
     async def toggle_job(self, name: str, *, idempotency_key: str | None = None) -> shapes.Job:
@@ -386,7 +386,7 @@ class AsyncClient:
     async def define_group(
         self, name: str, places: int, description: str = "", *, take: bool = False
     ) -> shapes.ConcurrencyGroup:
-        """Create or change a group that allows `places` runs at once. `take` takes over a group that a directory on the
+        """Create or change a group that allows `places` runs at once. `take` detaches a group that a directory on the
         servers defines."""
         body = {"max": places, "description": description}
         query = {"take": "true"} if take else None

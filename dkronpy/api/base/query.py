@@ -147,4 +147,4 @@ FLAG: Final = InQuery(_BOOLEAN_SCHEMA, get=_get_flag, missing=False)
 QueryFlag = Annotated[bool, FLAG]
 SwitchFlag = Annotated[bool, InQuery(schema_ref("Switch"), None, _get_flag, False, {"allowEmptyValue": True})]
 TextFlag = Annotated[bool, InQuery(STRING, None, _get_flag, False, {"allowEmptyValue": True})]
-TakeFlag = Annotated[TextFlag, Doc("Take the object over if a directory on the servers defines it.")]
+TakeFlag = Annotated[TextFlag, Doc("Detach the object from the directory on the servers that defines it.")]

@@ -1,7 +1,7 @@
 """Implements `dkron silence`, the `silence` and `unsilence` subcommands, and `dkron job ack` and `unack`.
 
 A silence holds back notifications about jobs or nodes, or to channels. A silence that recurs is a maintenance window.
-Acknowledging a failure also creates a silence, which the API and the messages call `taken`."""
+Acknowledging a failure also creates a silence, which the API calls `taken`."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def describe_silences(silences: Sequence[Silence], now: datetime) -> list[Detail
         return sanitize(f"{_describe_targets(silence)} {period}, by {silence['created_by']}{why}")
 
     return [
-        Detail("Taken", "\n".join(line(one) for one in silences if one["taken"]), "yellow"),
+        Detail("Acknowledged", "\n".join(line(one) for one in silences if one["taken"]), "yellow"),
         Detail("Silenced", "\n".join(line(one) for one in silences if one["active"] and not one["taken"]), "yellow"),
         Detail("Maintenance", "\n".join(line(one) for one in silences if not one["active"])),
     ]
@@ -102,16 +102,18 @@ so does one without --for and --until."""
 
 def add_commands(commands: CommandParser) -> None:
     group = commands.add_group("silence", "show and end silences; job, node and channel silence begin them")
-    listing = group.add_command("list", list_silences, "list silences, maintenance windows and taken failures")
+    listing = group.add_command("list", list_silences, "list silences, maintenance windows and acknowledgements")
     listing.add_argument("--job", metavar="JOB", default="", help="only those that name this job, also by a pattern")
-    delete = group.add_command("delete", delete_silences, "end silences, maintenance windows and taken failures")
+    delete = group.add_command("delete", delete_silences, "end silences, maintenance windows and acknowledgements")
     delete.add_argument("ids", metavar="ID", nargs="+")
 
 
 def add_commands_to(group: CommandParser) -> None:
     """Add the commands of `dkron job`."""
     add_silence_commands(group, "job")
-    ack = group.add_command("ack", acknowledge, "take a job's failure: say that you work on it")
+    ack = group.add_command(
+        "ack", acknowledge, "acknowledge a job's failure: say that you work on it", aliases=["acknowledge"]
+    )
     ack.details = (
         "Reminders and escalations stop, and others see who has it. If the job is still broken when the time is over, "
         "everybody is told again."
@@ -119,7 +121,9 @@ def add_commands_to(group: CommandParser) -> None:
     ack.examples = ["dkron job ack backup", "dkron job ack backup --for 1d --reason 'waiting for a new disk'"]
     ack.add_argument("--for", dest="duration", metavar="DURATION", help="for how long (default: 4h)")
     ack.add_argument("--reason", metavar="TEXT", help="what your colleagues should know")
-    unack = group.add_command("unack", unacknowledge, "give a taken failure back to everybody")
+    unack = group.add_command(
+        "unack", unacknowledge, "withdraw the acknowledgement of a failure", aliases=["unacknowledge"]
+    )
     for command in (ack, unack):
         command.add_argument("name", metavar="JOB")
 
@@ -215,7 +219,7 @@ def end_silences(context: CommandContext, arguments: Namespace) -> None:
         if {*_get_targets(silence)[kind]} <= {*names} and not (silence["windows"] or silence["taken"])
     ]
     remaining = [
-        f"{_describe_targets(silence)} stays {'taken' if silence['taken'] else 'silenced'} "
+        f"{_describe_targets(silence)} stays {'acknowledged' if silence['taken'] else 'silenced'} "
         f"{_describe_period(silence, context.now)}. To end that: dkron silence delete {silence['id']}"
         for silence in same_kind
         if silence not in to_delete
@@ -239,7 +243,7 @@ def delete_silences(context: CommandContext, arguments: Namespace) -> None:
 
 def _describe_deletion(silence: Silence) -> str:
     if silence["taken"]:
-        return f"Gave the failure of {_describe_targets(silence)} back to everybody."
+        return f"The failure of {_describe_targets(silence)} is no longer acknowledged."
     if silence["windows"]:
         return f"Deleted the maintenance window of {_describe_targets(silence)}."
     return f"Ended the silence of {_describe_targets(silence)}."
@@ -247,14 +251,14 @@ def _describe_deletion(silence: Silence) -> str:
 
 def _describe_state(silence: Silence) -> str:
     if silence["taken"]:
-        return "taken"
+        return "acknowledged"
     return "silenced" if silence["active"] else "scheduled"
 
 
 def acknowledge(context: CommandContext, arguments: Namespace) -> None:
     body = _drop_none(**{"for": arguments.duration}, reason=arguments.reason)
     silence = context.client.acknowledge(arguments.name, body)
-    message = f"You have taken the failure of {_describe_targets(silence)} {_describe_period(silence, context.now)}."
+    message = f"Acknowledged the failure of {_describe_targets(silence)} {_describe_period(silence, context.now)}."
     context.output.print_result(silence, f"{message} Reminders and escalations stop.")
 
 

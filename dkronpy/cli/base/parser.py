@@ -43,6 +43,14 @@ _DKRON_PRO_COMMAND_HINTS: Final = {
 """Advice for users who type a command that only Dkron Pro, the commercial edition of Dkron, has."""
 
 
+class _HelpFormatter(argparse.RawDescriptionHelpFormatter):
+    """Hides the aliases of commands, and `--take`, which is the former name of `--detach`."""
+
+    def _format_action_invocation(self, action: argparse.Action) -> str:
+        invocation = super()._format_action_invocation(action)
+        return invocation.removesuffix(", --take") if action.option_strings else invocation.partition(" (")[0]
+
+
 class CommandParser(argparse.ArgumentParser):
     """An argument parser that accepts options between positional arguments, lists subcommands in sections, and suggests
     corrections for typos. An error shows the usage of the subcommand that it concerns."""
@@ -59,12 +67,12 @@ class CommandParser(argparse.ArgumentParser):
     """Prevents endless recursion: `parse_known_intermixed_args` itself calls `parse_known_args`."""
 
     def __init__(self, prog: str | None = None, summary: str = "", **options: Any) -> None:
-        super().__init__(prog, formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False, **options)
+        super().__init__(prog, formatter_class=_HelpFormatter, allow_abbrev=False, **options)
         self.summary = summary
         self.set_defaults(parser=self)  # tells the caller which subcommand was chosen
 
     def add_command(self, name: str, run: CommandHandler, summary: str, **options: Any) -> CommandParser:
-        """Add a subcommand, and return its parser. `options` go to argparse's `add_parser`."""
+        """Add a subcommand, and return its parser. `options` go to argparse's `add_parser`; `aliases` are hidden."""
         if self.commands is None:
             self.commands = self.add_subparsers(metavar="COMMAND", prog=self.prog)
         options.setdefault("parents", [global_options()])
@@ -75,6 +83,10 @@ class CommandParser(argparse.ArgumentParser):
     def add_group(self, name: str, summary: str, aliases: Sequence[str] = ()) -> CommandParser:
         """Add a command that only has subcommands, such as `dkron job`. Called without one, it prints its help."""
         return self.add_command(name, print_help, summary, aliases=aliases)
+
+    @property
+    def name(self) -> str:
+        return self.prog.rpartition(" ")[2]
 
     @property
     def subcommands(self) -> Mapping[str, CommandParser]:
@@ -204,7 +216,7 @@ def add_pairs(command: argparse._ActionsContainer, option: str, help: str, metav
 
 def add_escalation_options(command: argparse._ActionsContainer) -> None:
     """Add the options that say which channels are notified if nobody acknowledges a failure."""
-    add_repeatable(command, "--escalate-to", "CHANNEL", "who is told if nobody takes a failure")
+    add_repeatable(command, "--escalate-to", "CHANNEL", "who is told if nobody acknowledges a failure")
     command.add_argument("--escalate-after", metavar="DURATION", help="how long after the message (default: 30m)")
 
 

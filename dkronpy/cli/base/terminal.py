@@ -201,4 +201,6 @@ def format_blackout(blackout: dict[str, str]) -> str:
 
 def format_escalation(escalation: dict[str, Any] | None) -> str:
     """Say which channels are notified if nobody acknowledges a failure; empty without an escalation."""
-    return f"to {', '.join(escalation['to'])} if nobody takes it within {escalation['after']}" if escalation else ""
+    return (
+        f"to {', '.join(escalation['to'])} if nobody acknowledges it within {escalation['after']}" if escalation else ""
+    )

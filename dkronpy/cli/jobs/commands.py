@@ -28,7 +28,7 @@ _VERDICT_STYLES = {
 _NEARBY_FIRE_COUNT: Final = 2
 """How many fires `explain` describes before and after the time."""
 _HELP_SECTIONS: Final = {
-    "to define jobs": ("create", "edit", "apply", "delete", "toggle", "shadow", "take"),
+    "to define jobs": ("create", "edit", "apply", "delete", "toggle", "shadow", "detach"),
     "to run them": ("run", "rerun", "trigger", "backfill", "ping"),
     "to watch them": ("list", "show", "logs", "next", "explain", "graph"),
     "to hear less of them": ("silence", "unsilence", "ack", "unack"),
@@ -48,11 +48,11 @@ def add_commands(commands: CommandParser) -> None:
     delete.examples = ["dkron job delete old-report"]
     delete.add_argument("names", metavar="JOB", nargs="+")
 
-    take = group.add_command("take", take_job, "take a job over from the job directory")
-    take.details = (
+    detach = group.add_command("detach", detach_job, "detach a job from the job directory", aliases=["take"])
+    detach.details = (
         "You can then change and delete it. While the directory defines it too, its server reports a conflict."
     )
-    take.add_argument("name", metavar="JOB")
+    detach.add_argument("name", metavar="JOB")
 
     toggle = group.add_command("toggle", toggle_job, "disable an enabled job, or enable a disabled one")
     toggle.add_argument("name", metavar="JOB")
@@ -176,7 +176,7 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
                 note_deleted(context, job["name"])
 
 
-def take_job(context: CommandContext, arguments: Namespace) -> None:
+def detach_job(context: CommandContext, arguments: Namespace) -> None:
     """Detach a job from the directory of files on the servers that defines it, so that the API may change it."""
     job = context.client.take_job(arguments.name)
     context.output.print_result(job, f"Job {job['name']} no longer follows the job directory.")

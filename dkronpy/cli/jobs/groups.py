@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.cli.base.parser import CommandParser
 
 if TYPE_CHECKING:
     from dkronpy.client import GroupUse
@@ -26,7 +26,7 @@ def add_commands(commands: CommandParser) -> None:
     define.add_argument("--description", default="", metavar="TEXT")
     delete = group.add_command("delete", undefine_group, "delete a concurrency group; it then allows one run")
     for command in (define, delete):
-        add_flag(command, "--take", "take it over from the job directory")
+        command.add_argument("--detach", "--take", action="store_true", help="detach it from the job directory")
     for command in (show, define, delete):
         command.add_argument("group", metavar="GROUP")
 
@@ -50,12 +50,12 @@ def show_group(context: CommandContext, arguments: Namespace) -> None:
 
 
 def define_group(context: CommandContext, arguments: Namespace) -> None:
-    group = context.client.define_group(arguments.group, arguments.max, arguments.description, take=arguments.take)
+    group = context.client.define_group(arguments.group, arguments.max, arguments.description, take=arguments.detach)
     context.output.print_result(group, f"Group {arguments.group} allows {arguments.max} runs at once.")
 
 
 def undefine_group(context: CommandContext, arguments: Namespace) -> None:
-    group = context.client.undefine_group(arguments.group, take=arguments.take)
+    group = context.client.undefine_group(arguments.group, take=arguments.detach)
     context.output.print_result(group, f"Deleted group {arguments.group}.")
 
 

@@ -13,7 +13,7 @@ _HELP_DETAILS: Final = """\
 The fires of a shadow are recorded with the nodes on which they would have run.
 Nothing starts, and nobody is told. Runs that have begun, or wait, go on.
 
-This only changes the job here. `dkron take` and `dkron give-back` also stop and
+This only changes the job here. `dkron cut-over` and `dkron give-back` also stop and
 resume it in its old scheduler, so that no fire runs twice or is missed."""
 
 

@@ -46,7 +46,7 @@ def add_commands(commands: CommandParser) -> None:
     command.details = _HELP_DETAILS
     command.examples = [
         "dkron compare --agreed-for 1d",
-        "dkron take $(dkron compare --green)",
+        "dkron cut-over $(dkron compare --green)",
         "dkron compare --log syslog",
     ]
     command.add_argument("names", metavar="JOB", nargs="*", help="show these jobs with their differences")
@@ -89,7 +89,7 @@ def compare_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:
         _print_table(context, shown)
     if ran_twice := [row["job"] for row in shown if (row["difference"] or {}).get("kind") == "twice"]:
         listed = join_names(ran_twice, _MAX_LISTED_JOBS)
-        context.note(f"dkron: RAN TWICE: {listed}: the old scheduler runs what was taken from it")
+        context.note(f"dkron: RAN TWICE: {listed}: the old scheduler runs jobs that were cut over")
     return ExitCode.OK if green and len(green) == len(shown) else ExitCode.FAILED
 
 

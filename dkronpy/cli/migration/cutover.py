@@ -1,4 +1,4 @@
-"""Implements `dkron take`, which cuts jobs over from their old scheduler, and `dkron give-back`, which rolls back.
+"""Implements `dkron cut-over`, which moves jobs here from their old scheduler, and its reverse, `dkron give-back`.
 
 The API calls a job's migration a move, and a cutover or rollback a switch. A job's `side` says who runs it: `here` is
 this cluster, and `there` is the old scheduler."""
@@ -34,18 +34,23 @@ class _CutoverDirection(NamedTuple):
     side: str
     pending_side: str
     verb: str
+    aliases: tuple[str, ...] = ()
 
 
-_CUT_OVER: Final = _CutoverDirection("take", "here", "taking", "stop")
+_CUT_OVER: Final = _CutoverDirection("cut-over", "here", "taking", "stop", ("cutover", "take"))
 _ROLL_BACK: Final = _CutoverDirection("give-back", "there", "giving_back", "start")
 
 
 def add_commands(commands: CommandParser) -> None:
     for direction, summary, example in (
-        (_CUT_OVER, "stop shadows at their old scheduler, and run them here", "dkron take $(dkron compare --green)"),
+        (
+            _CUT_OVER,
+            "stop shadows at their old scheduler, and run them here",
+            "dkron cut-over $(dkron compare --green)",
+        ),
         (_ROLL_BACK, "return jobs to their old scheduler, and keep them as shadows", "dkron give-back backup"),
     ):
-        command = commands.add_command(direction.command, run_cutover, summary)
+        command = commands.add_command(direction.command, run_cutover, summary, aliases=direction.aliases)
         command.details = _HELP_DETAILS
         command.examples = [example]
         command.set_defaults(direction=direction)

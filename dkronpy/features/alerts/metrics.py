@@ -63,7 +63,7 @@ def job_health_gauges(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> I
         "dkron_job_flapping_seconds", "How long the job has kept failing and recovering.", labels=("job_name", "level")
     )
     silenced = GaugeMetricFamily(
-        "dkron_job_silenced", "1 if the job is silenced, or its failure is taken.", labels=("job_name", "taken")
+        "dkron_job_silenced", "1 if the job is silenced, or its failure is acknowledged.", labels=("job_name", "taken")
     )
     active = ActiveSilences(mirror.table(SILENCES), now)
     for job, state, silence in _select_jobs(mirror, active):

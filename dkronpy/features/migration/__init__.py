@@ -4,7 +4,7 @@ A source's `importer.py` reads the old jobs, and `importer/plan.py` plans how to
 as a shadow, whose fires are recorded but start nothing. `cutover/poller.py` on the leader then collects the old
 scheduler's runs, and `compare/` matches them with the fires.
 
-`dkron take` starts the cutover, after which this cluster runs the job. `store/migrations.py` stores the request, and
+`dkron cut-over` makes this cluster run the job. `store/migrations.py` stores the request, and
 `cutover/coordinator.py` commits a revision of the job under which its fires wait. `cutover/driver_client.py` asks each
 node to call the source's `driver.py` in a child process (`cluster/node/migration_requests.py`). The driver stops the
 old job and returns the cutover time. `model/cutover_rules.py` turns that time into backdated revisions of the job.

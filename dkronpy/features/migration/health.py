@@ -65,7 +65,7 @@ def _find_double_run_faults(host: FeatureHost, store: ComparisonStore) -> dict[s
         return {}
     title = "Jobs run twice: here and at their old scheduler."
     details = (
-        f"It runs these again, although they were taken from it: {join_names(names, MAX_LISTED_DUPLICATE_JOBS)}. "
+        f"It runs these again, although they were cut over: {join_names(names, MAX_LISTED_DUPLICATE_JOBS)}. "
         "Stop them there, and in any tool that writes its configuration. "
         f"This ends when a later run has started only here. To see where and when: dkron compare {names[0]}"
     )

@@ -60,7 +60,7 @@ def check_startable(job: Job) -> None:
         fix = "it runs elsewhere, so start it there"
         raise CannotStartError("executor", f"job {job.name!r} has the executor external: {fix}")
     if job.shadow:
-        fix = f"move it here from its old scheduler (dkron take {job.name}), or set shadow to false"
+        fix = f"move it here from its old scheduler (dkron cut-over {job.name}), or set shadow to false"
         raise CannotStartError("shadow", f"job {job.name!r} is a shadow, which starts nothing: {fix}")
 
 
@@ -98,19 +98,19 @@ class OwnedByDirectoryError(JobError):
 
     def __init__(self, subject: str, source: str, command: str) -> None:
         where = f"{subject} comes from the directory {source} on the servers"
-        super().__init__("source", f"{where}: change it there, or take it over ({command}, ?take=true)")
+        super().__init__("source", f"{where}: change it there, or detach it ({command}, ?take=true)")
 
     @classmethod
     def job(cls, job: Job) -> Self:
-        return cls(f"job {job.name!r}", job.source, f"dkron job take {job.name}")
+        return cls(f"job {job.name!r}", job.source, f"dkron job detach {job.name}")
 
     @classmethod
     def group(cls, name: str, group: ConcurrencyGroup) -> Self:
-        return cls(f"concurrency group {name!r}", group.source, f"dkron group set {name!r} --take")
+        return cls(f"concurrency group {name!r}", group.source, f"dkron group set {name!r} --detach")
 
 
 def is_owned_by_directory(record: Job | ConcurrencyGroup, source: str, take: bool) -> bool:
-    """Return whether a job or group comes from another directory than `source` and is not being taken over."""
+    """Return whether a job or group comes from another directory than `source` and is not being detached."""
     return record.source not in ("", source) and not take
 
 

@@ -121,7 +121,7 @@ def test_a_job_that_runs_on_both_sides_raises_an_alarm(make_agent: Callable[...,
     dkron(new, "take", "tick")
     old.change("tick", disabled=False)
     (text,) = until(alarms, 180, "the alarm is raised")
-    assert "taken from it: tick." in text
+    assert "cut over: tick." in text
     if to_its_end:
         old.change("tick", disabled=True)
         until(lambda: not alarms(), 240, "the alarm ends")

@@ -237,7 +237,7 @@ class FactGatherer:
         try:
             path = await self.acknowledge_path(subject.name, (subject.flapping or subject.outage).since, channel)
         except StoreError as error:
-            log.warning("a notification lacks the link that takes the failure: %s", error, extra={"job": subject.name})
+            log.warning("a notification lacks its acknowledgement link: %s", error, extra={"job": subject.name})
             return facts
         return replace(facts, acknowledge_url=public_url + path)
 

@@ -1,4 +1,4 @@
-"""Carries out cutovers: `dkron take` moves a job here from its old scheduler, and `dkron give-back` returns it.
+"""Carries out cutovers: `dkron cut-over` moves a job here from its old scheduler, and `dkron give-back` returns it.
 
 The leader checks that the cutover can work, lets the job's fires wait, stops or resumes the old job, and flips
 `Job.shadow`, which is true while the old scheduler runs the job. Each step is stored, so a new leader continues."""

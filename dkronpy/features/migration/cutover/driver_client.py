@@ -19,7 +19,7 @@ SendDriverRequest: TypeAlias = Callable[[model.DriverRequest], Awaitable[model.D
 
 MAX_REQUEST_BYTES: Final = 8 << 20
 """A larger request is split in two."""
-MANUAL_ALTERNATIVE_HINT: Final = "`dkron compare --log` and `dkron take --by-hand` work without that"
+MANUAL_ALTERNATIVE_HINT: Final = "`dkron compare --log` and `dkron cut-over --by-hand` work without that"
 
 
 def nodes_to_ask(job: Job, counterpart: model.Counterpart, members: Sequence[Member]) -> list[str]:

@@ -52,7 +52,7 @@ class MigrationWriteHooks(writing.WriteHooks):
             raise _cutover_in_progress_error(old)
         if new is not None and new.shadow != old.shadow:
             if old.shadow:
-                text = f"the old scheduler still runs job {old.name!r}: dkron take {old.name} stops it there"
+                text = f"the old scheduler still runs job {old.name!r}: dkron cut-over {old.name} stops it there"
             else:
                 text = f"nobody would run job {old.name!r}: dkron give-back {old.name} returns it to its old scheduler"
             fix = f"To change only this side, run dkron compare --forget {old.name} first"
@@ -60,7 +60,7 @@ class MigrationWriteHooks(writing.WriteHooks):
 
 
 def _cutover_in_progress_error(job: Job) -> writing.WrongSchedulerError:
-    command = f"dkron {'take' if job.shadow else 'give-back'} {job.name}"
+    command = f"dkron {'cut-over' if job.shadow else 'give-back'} {job.name}"
     return writing.WrongSchedulerError("", f"job {job.name!r} is being switched: {command} waits until that is done")
 
 
@@ -118,7 +118,7 @@ class MigrationWriter(writing.Writer):
             if cutover is None:
                 raise writing.WrongSchedulerError("", f"job {name!r} is not being switched")
             if not cutover.by_hand and (job.awaits_cutover or cutover_time is not None):
-                fix = "take that over with --by-hand first"
+                fix = "continue with --by-hand first"
                 raise writing.WrongSchedulerError("", f"the leader is switching job {name!r}: {fix}")
             if not job.awaits_cutover:
                 return (), replace(migration, switch=None)
@@ -216,10 +216,10 @@ class MigrationWriter(writing.Writer):
 def _describe_for_audit(job: Job, migration: Migration, new_job: Job, new: Migration) -> tuple[AuditAction, str] | None:
     scheduler = migration.counterpart.scheduler
     if new_job.shadow != job.shadow:
-        return AuditAction.SWITCHED, f"{'given back to' if new_job.shadow else 'taken from'} {scheduler}"
+        return AuditAction.SWITCHED, f"{'given back to' if new_job.shadow else 'cut over from'} {scheduler}"
     if new.switch is None:
         return AuditAction.SWITCHED, f"called off: {new.failure}" if new.failure else "called off"
     if migration.switch is None or new.switch.by_hand != migration.switch.by_hand:
-        way = f"take it from {scheduler}" if job.shadow else f"give it back to {scheduler}"
+        way = f"cut it over from {scheduler}" if job.shadow else f"give it back to {scheduler}"
         return AuditAction.SWITCHED, f"asked to {way}{' by hand' if new.switch.by_hand else ''}"
     return None

@@ -1,4 +1,4 @@
-"""Jobs are compared with their old scheduler, which is another server, and are taken and given back."""
+"""Jobs are compared with their old scheduler, which is another server, and are cut over and given back."""
 
 from __future__ import annotations
 
@@ -129,8 +129,8 @@ def test_take_and_give_back(sides: TwoSides) -> None:
         sides.wait_for(name, "green")
     sides.sign_in(ROOT, "/compare?agreed_for=1s")
     browser.find(".standings a", "Green\n2")
-    browser.click("button", "Take all green")
-    browser.shows("Take 2 green jobs", "tick, tock", "It is disabled in Dkron")
+    browser.click("button", "Cut over all green")
+    browser.shows("Cut over 2 green jobs", "tick, tock", "It is disabled in Dkron")
     assert browser.violations() == []
     with browser.network() as asked:
         browser.script(CLICK_TWICE)
@@ -138,9 +138,9 @@ def test_take_and_give_back(sides: TwoSides) -> None:
     assert sorted(url.split("/")[-2] for url in asked if url.endswith("/take")) == ["tick", "tock"]
     assert [job["name"] for job in sides.old.get("/v1/jobs") if job["disabled"]] == ["tick", "tock"]
 
-    browser.click("button[aria-label='Take yearly']")
+    browser.click("button[aria-label='Cut over yearly']")
     browser.find("dialog", "This job is not green")
-    browser.click("dialog button", "Take anyway")
+    browser.click("dialog button", "Cut over anyway")
     browser.click(".standings a", "Called off")
     browser.shows("called off: no live node")
 
@@ -159,9 +159,9 @@ def test_take_and_give_back(sides: TwoSides) -> None:
     browser.shows("in Dkron; here it is a shadow", within=120)
     assert not sides.old.get("/v1/jobs/tick")["disabled"]
 
-    browser.click(".heading button", "Take")
+    browser.click(".heading button", "Cut over")
     sides.call("POST", "jobs/tick/take", {"by_hand": True})
     browser.find("dialog", "there is nothing to switch")
     browser.click("dialog button", "Cancel")
-    browser.shows("dkron take --done tick", "Its runs have been waiting since")
-    assert "Take" not in sides.buttons()
+    browser.shows("dkron cut-over --done tick", "Its runs have been waiting since")
+    assert "Cut over" not in sides.buttons()

@@ -101,7 +101,7 @@ async def test_take_and_give_back(stage: Stage) -> None:
     acts = [act.value.detail for act in stage.node.mirror.audit_events.values() if act.value.action == "switched"]
     assert acts == [
         Mentions("asked … from cron"),
-        "taken from cron",
+        "cut over from cron",
         Mentions("asked … back to cron"),
         "given back to cron",
     ]
@@ -211,7 +211,7 @@ async def test_dependents_follow_their_parent(stage: Stage, api: TestClient) -> 
 async def test_an_edit_does_not_change_sides(stage: Stage, api: TestClient) -> None:
     await stage.add()
     async with api.patch("/v1/jobs/a", json={"shadow": False}) as response:
-        assert "dkron take a" in await problem(response, 409, "shadow")
+        assert "dkron cut-over a" in await problem(response, 409, "shadow")
     async with api.delete("/v1/jobs/a/counterpart") as response:
         assert response.status == 204
     async with api.post("/v1/jobs/a/take") as response:

@@ -157,7 +157,7 @@ async def test_jobs_of_a_directory_are_refused(node: ApiNode, api: TestClient) -
     await node.catalog.jobs.put(msgspec.structs.replace(parse_job(job("a")), source="/etc/dkron/jobs"), by="x")
     rows = await applied(api, job("a", retries=1), job("b"))
     assert [(row["name"], row["action"]) for row in rows] == [("a", "refused"), ("b", "created")]
-    assert "dkron job take a" in rows[0]["problem"]
+    assert "dkron job detach a" in rows[0]["problem"]
     assert [row["action"] for row in await applied(api, job("a"))] == ["unchanged"]
 
 

@@ -188,7 +188,7 @@ async def test_a_process_ends_with_its_agent(tmp_path: Path) -> None:
 async def test_a_node_with_limits_refuses(pair: Pair) -> None:
     pair.limits = NodeLimits(executors=("http",))
     why = (await pair.ask(DriverOperation.OBSERVE, subject("a"), node="")).observations[0].problem
-    assert why == Mentions("n1 … allow-executors … shell … dkron compare --log … dkron take --by-hand")
+    assert why == Mentions("n1 … allow-executors … shell … dkron compare --log … dkron cut-over --by-hand")
     for errand in (DriverOperation.CHECK_STOP, DriverOperation.CHECK_RESUME):
         assert await pair.ask(errand, subject("a")) == DriverResponse(switched=(CutoverResult("a", refused=why),))
     for errand in (DriverOperation.STOP, DriverOperation.RESUME):

@@ -229,7 +229,7 @@ def test_says_why_jobs_cannot_be_switched(old: OldDkron) -> None:
     gone, dependent, fine, filed = DRIVER.check_cutover(subjects, active=False)
     assert (gone, fine) == (CutoverResult("gone", absent=True), CutoverResult("a"))
     assert "runs after other jobs" in dependent.refused
-    assert "dkron take --by-hand" in filed.refused
+    assert "dkron cut-over --by-hand" in filed.refused
     old.server.on("GET", "/v1/pause", {"paused": True})
     assert "is paused" in DRIVER.check_cutover([subject(old)], active=False)[0].refused
     assert not old.server.seen("POST")

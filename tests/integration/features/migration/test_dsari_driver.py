@@ -93,7 +93,7 @@ def test_trouble_is_a_part_of_the_result(home: DsariHome) -> None:
     assert "dsari.yaml" in DRIVER.observe([subject])[0].problem
 
 
-@pytest.mark.parametrize(("active", "command"), [(False, "take"), (True, "give-back")])
+@pytest.mark.parametrize(("active", "command"), [(False, "cut-over"), (True, "give-back")])
 def test_leaves_the_switch_to_a_person(home: DsariHome, active: bool, command: str) -> None:
     subject = subjects_of(home)["Nightly Report"]
     (refusal,) = DRIVER.cut_over([subject], active=active)

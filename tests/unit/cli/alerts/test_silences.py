@@ -117,7 +117,7 @@ def test_unsilence_says_what_stays(dkron: Dkron, server: FakeServer) -> None:
     assert (result.code, len(server.seen("DELETE"))) == (0, 1)
     first, second = result.err.splitlines()
     assert mentions(first, f"back*…{IN_TWO_HOURS}…dkron silence delete p")
-    assert "job backup stays taken" in second
+    assert "job backup stays acknowledged" in second
 
 
 def test_unsilence_leaves_windows_and_the_silences_of_jobs(dkron: Dkron, server: FakeServer) -> None:
@@ -142,7 +142,7 @@ def test_job_show_and_status_say_what_is_kept_quiet(dkron: Dkron, server: FakeSe
     server.on("GET", "/v1/silences", [TAKEN | {"reason": "new\ndisk"}])
     server.on("GET", "/health", {"status": "healthy", "leader_name": "n1"})
     server.on("GET", "/v1/pause", {"paused": False})
-    taken = f"Taken job backup {IN_TWO_HOURS} or until it works again, by ann: new\\ndisk"
+    taken = f"Acknowledged job backup {IN_TWO_HOURS} or until it works again, by ann: new\\ndisk"
     for command, flaps in ((("job", "show", "backup"), "Flaps yes"), (("status",), "Flapping backup")):
         shown = " ".join(dkron(*command, "--format", "pretty").out.split())
-        assert (shown.count("Taken"), taken in shown, flaps in shown) == (1, True, True), shown
+        assert (shown.count("Acknowledged"), taken in shown, flaps in shown) == (1, True, True), shown

@@ -1,4 +1,4 @@
-"""`dkron take` and `dkron give-back`."""
+"""`dkron cut-over` and `dkron give-back`."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_take_waits_through_a_change_of_the_leader(dkron: Dkron, server: FakeSer
         [move("a", "here", cut=CUT), move("b", "here", cut=CUT), move("c", "there")],
     ]
     server.on("GET", "/v1/moves", lambda _: answers.pop(0))
-    result = dkron("take", "b", "a", "--format", "json")
+    result = dkron("cut-over", "b", "a", "--format", "json")
     assert (result.code, [each["job_name"] for each in json.loads(result.out)], answers) == (0, ["b", "a"], [])
     assert [request.path for request in server.seen("POST")] == ["/v1/jobs/a/take", "/v1/jobs/b/take"]
     assert "waiting: db1 is away" in result.err
@@ -45,20 +45,20 @@ def test_take_waits_through_a_change_of_the_leader(dkron: Dkron, server: FakeSer
 def test_a_job_that_stays_does_not_keep_the_others(dkron: Dkron, server: FakeServer) -> None:
     server.on("POST", "/v1/jobs/c/take", problem(409, "job 'c' has no old scheduler"))
     server.on("GET", "/v1/moves", [move("a", "here", cut=CUT)])
-    result = dkron("take", "c", "a", "--format", "pretty")
+    result = dkron("cut-over", "c", "a", "--format", "pretty")
     assert (result.code, result.err) == (1, "dkron: job 'c' has no old scheduler\n")
     assert "runs its fires after 2026-11-21 12:59:30" in result.out
 
 
 def test_a_switch_that_is_called_off(dkron: Dkron, server: FakeServer) -> None:
     server.on("GET", "/v1/moves", [move("a", "there", failure="no right"), move("b", "there")])
-    result = dkron("take", "a", "b", "--format", "pretty")
+    result = dkron("cut-over", "a", "b", "--format", "pretty")
     assert result.code == 1
     assert "called off: no right" in result.out
 
 
 def test_an_unknown_job_changes_nothing(dkron: Dkron, server: FakeServer) -> None:
-    assert dkron("take", "a", "nope").code != 0
+    assert dkron("cut-over", "a", "nope").code != 0
     assert server.seen("POST") == []
 
 

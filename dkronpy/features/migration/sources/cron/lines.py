@@ -21,7 +21,7 @@ from dkronpy.features.migration.model.migration import CronKind
 _VARIABLE_PATTERN: Final = re.compile(r"""\s*("[^"]*"|'[^']*'|[^\s="']+)\s*=\s*("[^"]*"|'[^']*'|(?!["']).*?)\s*""")
 _BUSYBOX_VARIABLE_PATTERN: Final = re.compile(r"(MAILTO|SHELL|PATH)=([^\s#]*)")
 CUTOVER_MARK_PATTERN: Final = re.compile(r"[ \t]*# dkronpy took job (?P<job>\S+) at (?P<time>\d{4}-[\d-]+T[\d:.]+Z): ")
-"""Matches the prefix with which `dkron take` comments a line out when the cluster takes over its job."""
+"""Matches the prefix with which `dkron cut-over` comments a line out when the cluster takes over its job."""
 _NAME_COMMENT_PATTERN: Final = re.compile(
     r"#\s*(?:(?:dkron(?:py)?|Puppet) name|Ansible):\s*+(?!None$)(.*\w.*)", re.IGNORECASE
 )
@@ -30,7 +30,7 @@ _NAME_COMMENT_PATTERN: Final = re.compile(
 
 class CrontabEntry(NamedTuple):
     """A line with a job. `env` has the variables above the line, and `ignored` the variables that its cron doesn't
-    support. If `dkron take` has commented the line out, `cut_over_job` names the job that replaces it."""
+    support. If `dkron cut-over` has commented the line out, `cut_over_job` names the job that replaces it."""
 
     number: int
     line: str
@@ -47,7 +47,7 @@ def format_cutover_mark(job: str, time: TimeNs) -> str:
 
 
 def parse_entries(text: str, cron: CronKind = CronKind.VIXIE) -> Iterator[CrontabEntry]:
-    """Yield the lines of a crontab that define jobs, including the lines that `dkron take` has commented out."""
+    """Yield the lines of a crontab that define jobs, including the lines that `dkron cut-over` has commented out."""
     env: dict[str, str] = {}
     ignored: tuple[str, ...] = ()
     name = ""

@@ -1,4 +1,4 @@
-"""Reads a crontab and replaces it so that cron notices. `dkron take` and `dkron give-back` edit crontabs this way."""
+"""Reads a crontab and replaces it so that cron notices. Cutovers and rollbacks edit crontabs this way."""
 
 from __future__ import annotations
 

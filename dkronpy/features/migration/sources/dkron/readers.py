@@ -114,7 +114,7 @@ TIMEOUT_SECONDS = 60.0
 TOKENS_VARIABLE: Final = "DKRON_SOURCE_TOKENS"
 """The environment variable with the tokens of other clusters: URL=TOKEN, separated by blanks."""
 NO_URL_HINT: Final = (
-    "so the cluster can't ask it: import from its URL, or use dkron compare --log and dkron take --by-hand"
+    "so the cluster can't ask it: import from its URL, or use dkron compare --log and dkron cut-over --by-hand"
 )
 
 

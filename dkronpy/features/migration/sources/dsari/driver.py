@@ -67,7 +67,7 @@ DRIVER: Final = DsariDriver()
 
 
 def _refuse_cutover(subject: MigratingJob, *, active: bool) -> CutoverResult:
-    command, change = ("give-back", "restore") if active else ("take", "remove")
+    command, change = ("give-back", "restore") if active else ("cut-over", "remove")
     job = subject.job.name
     advice = (
         f"dsari can't switch a single job. At a time when no run waits there, run `dkron {command} --by-hand {job}`, "

@@ -9,7 +9,7 @@ import { Card, Empty, Failure, Heading } from '../../parts/page.js';
 import { Pager } from '../../parts/pager.js';
 import { Shown } from '../../parts/state.js';
 import { agreedOf, GreenAfter, isSwitching, LookNow, schedulerOf, sideOf, standingOf, STANDINGS, useComparisons } from './parts.js';
-import { isReady, SwitchDialog, switchOf, switchOne, takeGreen, wayOf, withMoves } from './switch.js';
+import { isReady, SwitchDialog, switchOf, switchOne, cutOverGreen, wayOf, withMoves } from './switch.js';
 
 const SIZE = 50;
 const ORDER = Object.keys(STANDINGS);
@@ -52,7 +52,7 @@ export function Compare() {
   const ready = error ? [] : matching.filter(isReady);
   return html`<${Heading} title="Compare" aside=${html`<p class="muted small roomy">What old schedulers did (there), beside what this cluster does or would do (here).</p>`}>
       <${LookNow} onDone=${refresh} />
-      ${may('edit') && html`<button type="button" class="button primary" disabled=${!ready.length} onClick=${() => setWish(takeGreen(ready))}>Take all green</button>`}
+      ${may('edit') && html`<button type="button" class="button primary" disabled=${!ready.length} onClick=${() => setWish(cutOverGreen(ready))}>Cut over all green</button>`}
     <//>
     <div class="filters" role="search">
       <${TextFilter} name="q" label="Search comparisons" placeholder="Name, cause, old scheduler…" className="search" /><${GreenAfter} />
@@ -94,7 +94,7 @@ function sentenceOf(comparison) {
   switch (standingOf(comparison)) {
     case 'green': return '';
     case 'here': return [
-      `Taken from ${schedulerOf(comparison)} on ${show(move.cut, 'short')}.`,
+      `Cut over from ${schedulerOf(comparison)} on ${show(move.cut, 'short')}.`,
       counts.once > 0 && `${counted(counts.once, 'run')} started on exactly one side.`,
       comparison.status === 'unwatched' && summary,
     ].filter(Boolean).join(' ');
@@ -123,7 +123,7 @@ function Beginning() {
     <ol>
       <li>Import them as shadows, which start nothing. For example:<pre>dkron import crontab /etc/crontab --tag node=db1 --shadow</pre></li>
       <li>Watch this page. It shows where the two sides differ, and why.</li>
-      <li>Take each job when it is green. You can give it back at any time.</li>
+      <li>Cut each job over when it is green. You can give it back at any time.</li>
     </ol>
   </div><//>`;
 }

@@ -59,7 +59,7 @@ function Standing({ comparison }) {
   const { summary, notes, side, follows, counts, since, watched_until: until, move } = comparison;
   const settled = standingOf(comparison) === 'here' && comparison.status !== 'unwatched' && !follows.length; // it need not become green
   return html`<${Card} title="Comparison"><div class="stack-small">
-    <p class="path">${settled ? `It was taken from ${schedulerOf(comparison)}, and runs here.` : summary}</p>
+    <p class="path">${settled ? `It was cut over from ${schedulerOf(comparison)}, and runs here.` : summary}</p>
     ${notes.map((note) => html`<p key=${note} class="muted path">${note}</p>`)}
     <${Facts} facts=${[
       ['Runs', `${sideOf(comparison)}${side === 'there' ? '; here it is a shadow' : ''}`],

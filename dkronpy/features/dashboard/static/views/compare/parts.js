@@ -19,7 +19,7 @@ export const STANDINGS = {
   here: { word: 'Here', tone: 'busy', icon: 'check' },
 };
 
-/** A job that was taken is just `here`, unless it differs. */
+/** A job that was cut over is just `here`, unless it differs. */
 export const standingOf = ({ status, side, move }) => (side === 'here' && move?.cut && status !== 'differs' ? 'here' : status);
 
 const SCHEDULERS = { cron: 'cron', systemd: 'systemd', kubernetes: 'Kubernetes', dkron: 'Dkron', dsari: 'dsari' };

@@ -1,4 +1,4 @@
-// Takes jobs from their old schedulers and gives them back, and says how a switch stands.
+// Cuts jobs over from their old schedulers and gives them back, and says how a switch stands.
 import { html, useState } from '../../lib.js';
 import { ask, jobPath, post } from '../../core/api.js';
 import { show } from '../../core/time.js';
@@ -7,26 +7,26 @@ import { attempt, Dialog, toast } from '../../parts/dialog.js';
 import { each } from '../jobs/bulk.js';
 import { isSwitching, schedulerOf } from './parts.js';
 
-const TAKE = { word: 'Take', route: 'take', doing: 'Taking' };
-const GIVE_BACK = { word: 'Give back', route: 'give-back', doing: 'Giving back' };
+const CUT_OVER = { word: 'Cut over', route: 'take', command: 'cut-over', doing: 'Cutting over' };
+const GIVE_BACK = { word: 'Give back', route: 'give-back', command: 'give-back', doing: 'Giving back' };
 
 /** The way in which a job can be switched now, if any. Dependent jobs follow their parents. */
-export const wayOf = ({ move, follows, side }) => (move && !follows.length ? { there: TAKE, here: GIVE_BACK }[side] : undefined);
+export const wayOf = ({ move, follows, side }) => (move && !follows.length ? { there: CUT_OVER, here: GIVE_BACK }[side] : undefined);
 
-export const isReady = (comparison) => comparison.status === 'green' && wayOf(comparison) === TAKE;
+export const isReady = (comparison) => comparison.status === 'green' && wayOf(comparison) === CUT_OVER;
 
 /** What the user asks for, as `SwitchDialog` takes it. `fits` says whether that still applies to a job. */
 export const switchOne = (comparison) => ({ way: wayOf(comparison), names: new Set([comparison.job]), fits: (now) => wayOf(now) === wayOf(comparison) });
-export const takeGreen = (comparisons) => ({ way: TAKE, names: new Set(comparisons.map(({ job }) => job)), fits: isReady });
+export const cutOverGreen = (comparisons) => ({ way: CUT_OVER, names: new Set(comparisons.map(({ job }) => job)), fits: isReady });
 
 /** A switch in progress, or why the last one was called off; '' if there is neither. */
 export function switchOf(comparison) {
   const { job, side, move } = comparison;
   if (!isSwitching(comparison)) return move?.failure ? `The switch was called off: ${move.failure}.` : '';
-  const [doing, way] = side === 'taking' ? ['taken from', TAKE] : ['given back to', GIVE_BACK];
+  const [doing, way] = side === 'taking' ? ['cut over from', CUT_OVER] : ['given back to', GIVE_BACK];
   return [
     `It is being ${doing} ${schedulerOf(comparison)}.`,
-    move.by_hand && `That is done by hand: switch it there, then run dkron ${way.route} --done ${job}.`,
+    move.by_hand && `That is done by hand: switch it there, then run dkron ${way.command} --done ${job}.`,
     move.waiting && `Not done yet: ${move.waiting}.`,
     move.fires_wait_since && `Its runs have been waiting since ${show(move.fires_wait_since)}.`,
   ].filter(Boolean).join(' ');
@@ -43,7 +43,7 @@ function stepsOf(way, jobs) {
   const [first] = jobs;
   const alike = jobs.every((one) => one.move.scheduler === first.move.scheduler);
   const [stop, resume] = (alike && STOPS[first.move.scheduler]) || ['It is stopped at its old scheduler', 'It is resumed at its old scheduler'];
-  return way === TAKE
+  return way === CUT_OVER
     ? [`${stop}.`, 'From then on it runs here, and so do the jobs that run after it.']
     : ['It becomes a shadow here, and so do the jobs that run after it.', `${resume}, and runs there from then on. A job that is disabled here stays stopped there.`];
 }
@@ -65,7 +65,7 @@ export function SwitchDialog({ wish: { way, names, fits }, comparisons, onMoves,
     onMoves(moves);
     onClose();
   };
-  const risky = way === TAKE && jobs.find((one) => one.status !== 'green');
+  const risky = way === CUT_OVER && jobs.find((one) => one.status !== 'green');
   return html`<${Dialog} title="${way.word} ${what(jobs.length)}" onClose=${onClose}>
     ${jobs.length === 0 && html`<p role="status">That has changed meanwhile: there is nothing to switch.</p>`}
     ${risky && html`<p class="notice">This job is not green. ${risky.summary}</p>`}

@@ -54,7 +54,7 @@ function BringBack({ name, version, now, zone, onClose }) {
   return html`<${Dialog} title="Bring back the version of ${time}?" onClose=${onClose}>
     ${!now ? html`<p>This creates the job again.${body.disabled || body.shadow ? '' : ' It runs when it is next due.'}</p>`
       : Object.keys(changes).length ? html`<${Difference} changes=${changes} />` : html`<p>The job has not changed since then.</p>`}
-    ${source && html`<p class="tone-warn">This job comes from ${source} on the servers. Bringing back a version takes the job over: the directory no longer changes it.</p>`}
+    ${source && html`<p class="tone-warn">This job comes from ${source} on the servers. Bringing back a version detaches the job: the directory no longer changes it.</p>`}
     ${current.error && html`<${Failure} error=${current.error} />`}
     ${faults.length > 0 && html`<div class="error-box" role="alert">${faults.map(({ field, message }) => html`<p key=${field}>${field} ${message}</p>`)}</div>`}
     <div class="actions"><button type="button" class="button" onClick=${onClose}>Cancel</button>

@@ -70,13 +70,13 @@ export function MovePanel({ answer, onSaved }) {
       : html`<label>Schedule<input class="input mono" name="schedule" spellcheck=${false} autocomplete="off" autocapitalize="off" onInput=${setSchedule} onBlur=${() => setEmptied(false)}
           value=${emptied ? '' : schedule || (changes?.schedule ?? job?.schedule ?? '')} /></label>`}`;
   const actions = html`<button type="button" class="button" onClick=${discard}>Discard</button>
-    ${allows?.('edit') && html`<button type="button" class="button primary" disabled=${!(job && changes && answer.fresh)} onClick=${save}>${job?.source ? 'Take over and save' : 'Save'}</button>`}`;
+    ${allows?.('edit') && html`<button type="button" class="button primary" disabled=${!(job && changes && answer.fresh)} onClick=${save}>${job?.source ? 'Detach and save' : 'Save'}</button>`}`;
   return html`<${Panel} title=${title} fields=${fields} actions=${actions} answer=${answer}>
     ${answer.data && html`<p><strong>${answer.data.description}</strong>${job?.timezone && html` <span class="muted">${job.timezone}</span>`}</p>`}
     ${answer.data && !changes && html`<p class="muted">Nothing changes yet. Drag the bar, press ← or → on its row, or type a time or a schedule.</p>`}
     ${changes && html`<${Overlaps} name=${name} ...${answer.data} />${job && html`<${ChangedRuns} before=${job} timing=${changes} />`}`}
     ${changes && allows && !allows('edit') && html`<p class="muted">Your roles don’t allow you to save this.</p>`}
-    ${changes && allows?.('edit') && job?.source && html`<p class="tone-warn">This job comes from ${job.source} on the servers. Change it there, or take it over: the directory then no longer changes it.</p>`}
+    ${changes && allows?.('edit') && job?.source && html`<p class="tone-warn">This job comes from ${job.source} on the servers. Change it there, or detach it: the directory then no longer changes it.</p>`}
   <//>`;
 }
 
