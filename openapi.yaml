@@ -2553,6 +2553,25 @@ paths:
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
         '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/placement:
+    get:
+      operationId: getPlacement
+      x-needs: view
+      tags: [jobs]
+      summary: Where the job would run now.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Placement'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
   /v1/jobs/{job}/recipients:
     get:
       operationId: recipients
@@ -5953,6 +5972,12 @@ components:
             job also runs without triggers, each needs a default.
         notes: {type: string, maxLength: 20000, nullable: true, description: 'What users should know about the job, such as what to do when
             it fails. In Markdown.'}
+        intended:
+          type: array
+          items: {type: string, maxLength: 1000}
+          maxItems: 100
+          nullable: true
+          description: 'Turns warnings off: `every_node`, `no_node`, or the field that a warning names, such as `schedule`.'
         script: {type: string, nullable: true, description: 'Short for `executor_config.script`, which it replaces. With a script, `executor`
             defaults to `shell`.'}
     JobDefinition:
@@ -6160,6 +6185,12 @@ components:
             job also runs without triggers, each needs a default.
         notes: {type: string, maxLength: 20000, nullable: true, description: 'What users should know about the job, such as what to do when
             it fails. In Markdown.'}
+        intended:
+          type: array
+          items: {type: string, maxLength: 1000}
+          maxItems: 100
+          nullable: true
+          description: 'Turns warnings off: `every_node`, `no_node`, or the field that a warning names, such as `schedule`.'
         script: {type: string, nullable: true, description: 'Short for `executor_config.script`, which it replaces. With a script, `executor`
             defaults to `shell`.'}
       example:
@@ -6179,8 +6210,9 @@ components:
       required: [id, name, displayname, timezone, schedule, owner, owner_email, success_count, error_count, last_success, last_error, disabled,
         tags, metadata, retries, dependent_jobs, parent_job, processors, concurrency, executor, executor_config, status, check, next, ephemeral,
         starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, retry, catchup, queue_limit,
-        concurrency_groups, priority, wait_for_target, retention, notify, grace, expected, parameters, notes, source, removed_from, created_at,
-        updated_at, running, waiting, missed_count, last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage]
+        concurrency_groups, priority, wait_for_target, retention, notify, grace, expected, parameters, notes, intended, source, removed_from,
+        created_at, updated_at, running, waiting, missed_count, last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage,
+        applied_set, pruned]
       properties:
         id: {type: string}
         name: {type: string}
@@ -6323,6 +6355,9 @@ components:
                 items: {type: string}
               description: {type: string}
         notes: {type: string}
+        intended:
+          type: array
+          items: {type: string}
         source: {type: string, description: The directory on the servers that defines the job; empty if there is none. Only its files can
             change the job.}
         removed_from: {type: string, description: The directory on the servers from which the job was removed; empty if there is none. The
@@ -6355,6 +6390,8 @@ components:
             since: {type: string, format: date-time}
             blocked: {type: boolean, description: 'Whether it only waits for a broken job above it, and so has no run.'}
           nullable: true
+        applied_set: {type: string, description: 'The set that has applied the job, and may prune it; empty if there is none.'}
+        pruned: {type: boolean, description: Whether it is disabled because its set was applied without it.}
     Dependency:
       type: object
       required: [parents, require, window, match]
@@ -7182,6 +7219,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/FieldError'}
           description: Likely mistakes in the job, each with the fix.
+        placement:
+          allOf:
+          - {$ref: '#/components/schemas/Placement'}
+          description: Where the job runs, unless it is disabled or was not written.
     Backfill:
       type: object
       description: A job's newest backfill and its progress.
@@ -9016,6 +9057,15 @@ components:
         job_name: {type: string}
         path: {type: string, description: The path on every server.}
         url: {type: string, description: The whole URL; empty if the server has no `public-url`.}
+    Placement:
+      type: object
+      description: Where a job would run now.
+      required: [nodes, total, summary, reason]
+      properties:
+        nodes: {type: integer, description: On how many nodes a run would start.}
+        total: {type: integer, description: 'How many nodes there are, including those that are down or drained.'}
+        summary: {type: string, description: Such as `on 1 of 4 nodes`.}
+        reason: {type: string, description: 'Which nodes these are, or why there are none.'}
     Problem:
       type: object
       description: An error, as in RFC 9457.

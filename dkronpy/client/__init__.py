@@ -92,6 +92,7 @@ __all__ = [
     "Pause",
     "Peer",
     "Piece",
+    "Placement",
     "Recipient",
     "Recipients",
     "Refused",

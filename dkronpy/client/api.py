@@ -108,6 +108,10 @@ class Client:
     def delete_job(self, name: str) -> shapes.Job:
         return self._request("DELETE", _job_path(name))
 
+    def placement(self, name: str) -> shapes.Placement:
+        """Return on how many nodes a job would run now, and why."""
+        return self._request("GET", f"{_job_path(name)}/placement")
+
     def changes(self, name: str) -> list[dict[str, Any]]:
         """Return the changes of a job's definition, newest first: `at`, `by`, `action`, `changes` and the `job`."""
         return self._request("GET", f"{_job_path(name)}/changes")
@@ -296,18 +300,21 @@ class Client:
         calendars: Mapping[str, Mapping[str, Any]] | None = None,
         channels: Sequence[str] = (),
         secrets: Sequence[str] = (),
+        strict: bool = False,
+        applied_set: str = "",
+        prune: bool = False,
+        delete: bool = False,
+        force: bool = False,
     ) -> list[shapes.Applied]:
         """Create or change the jobs that differ, parents before their dependents. If one is invalid, none is written.
 
         With `dry_run`, only return what would change. The jobs may then name `calendars`, `channels` and `secrets` that
-        you will create before you apply them."""
-        body: dict[str, Any] = {"jobs": jobs, "dry_run": dry_run}
-        if calendars:
-            body["calendars"] = calendars
-        if channels:
-            body["channels"] = channels
-        if secrets:
-            body["secrets"] = secrets
+        you will create before you apply them. `strict` makes warnings errors. `prune` disables the other jobs of the
+        `applied_set`, or deletes them with `delete`; `force` does so even if it looks like a mistake."""
+        pending = {"calendars": calendars, "channels": channels, "secrets": secrets}
+        options = {"strict": strict, "applied_set": applied_set, "prune": prune, "delete": delete, "force": force}
+        # Older servers reject the fields that they don't know, so only those in use are sent.
+        body = {"jobs": jobs, "dry_run": dry_run} | {key: value for key, value in (pending | options).items() if value}
         return self._request("POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"})
 
     def what_if(self, question: Mapping[str, Any]) -> shapes.WhatIf:

@@ -66,6 +66,8 @@ class Applied(TypedDict):
     """Why the job was not written."""
     warnings: NotRequired[list[dict[str, str]]]
     """Likely mistakes in the job, each with the fix."""
+    placement: NotRequired[Placement]
+    """Where the job runs, unless it is disabled or was not written."""
 
 
 class Backfill(_BackfillKeywords):
@@ -797,6 +799,7 @@ class Job(TypedDict):
     expected: str
     parameters: list[dict[str, Any]]
     notes: str
+    intended: list[str]
     source: str
     """The directory on the servers that defines the job; empty if there is none. Only its files can change the job."""
     removed_from: str
@@ -823,6 +826,10 @@ class Job(TypedDict):
     """The broken ancestors that keep it from running."""
     outage: dict[str, Any] | None
     """Null unless it is broken now."""
+    applied_set: str
+    """The set that has applied the job, and may prune it; empty if there is none."""
+    pruned: bool
+    """Whether it is disabled because its set was applied without it."""
 
 
 class JoinCommand(TypedDict):
@@ -1042,6 +1049,19 @@ class Peer(TypedDict):
     state: str
     """`leader`: won the election. `unreachable`: can't be reached by the server that sends the response. Values:
     `leader`, `follower`, `unreachable`."""
+
+
+class Placement(TypedDict):
+    """Where a job would run now."""
+
+    nodes: int
+    """On how many nodes a run would start."""
+    total: int
+    """How many nodes there are, including those that are down or drained."""
+    summary: str
+    """Such as `on 1 of 4 nodes`."""
+    reason: str
+    """Which nodes these are, or why there are none."""
 
 
 class Recipient(TypedDict):

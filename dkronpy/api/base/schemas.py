@@ -72,7 +72,7 @@ _FIRST_FIELDS: Final = (
 """Dkron's fields in Dkron's order, followed by the first fields that dkronpy added."""
 _LAST_FIELDS: Final = (
     "source", "removed_from", "created_at", "updated_at", "running", "waiting", "missed_count", "last_missed",
-    "usual_seconds", "flapping", "silenced", "taken_by", "blocked_by", "outage",
+    "usual_seconds", "flapping", "silenced", "taken_by", "blocked_by", "outage", "applied_set", "pruned",
 )  # fmt: skip
 _JOB_KEY_ORDER: Final = dict.fromkeys((*_FIRST_FIELDS, *(field.name for field in writable_fields(Job)), *_LAST_FIELDS))
 JOB_FIELDS: Final = tuple(_JOB_KEY_ORDER)
@@ -121,6 +121,10 @@ class JobStateSchema(TypedDict):
     """The broken ancestors that keep it from running."""
     outage: JobOutageSchema | None
     """Null unless it is broken now."""
+    applied_set: str
+    """The set that has applied the job, and may prune it; empty if there is none."""
+    pruned: bool
+    """Whether it is disabled because its set was applied without it."""
 
 
 def describe_job(
@@ -160,6 +164,8 @@ def describe_job(
         "taken_by": "",
         "blocked_by": sorted(blocked_by),
         "outage": outage,
+        "applied_set": job.applied_set,
+        "pruned": job.pruned,
     }
     return {
         **_JOB_KEY_ORDER,

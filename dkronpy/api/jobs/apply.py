@@ -18,14 +18,14 @@ from dkronpy.api.base.access import Visibility, author_of, caller, forbidden
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import JsonObject, MediaTypes, array_of, schema_ref
 from dkronpy.api.base.job_json import cooperatively
-from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.parameters import ExistingJob, InBody
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import decode, read_body
 from dkronpy.api.base.responses import FieldErrorSchema, encode, to_problem
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.api.jobs import validation
-from dkronpy.api.jobs.placement import refusal_warnings
+from dkronpy.api.jobs.placement import Placements, PlacementSchema, refusal_warnings
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
@@ -51,6 +51,7 @@ _JOBS_PER_TURN: Final = 25
 _SHOWN_FIRES: Final = 3
 """How many fires of the old and the new schedule a dry run returns."""
 _JOB_DEFAULTS: Final = Job(name="").to_document()
+_KNOWN_FIELDS: Final = frozenset((*JOB_FIELDS, "renamed_from"))
 _timing_fields: Final = attrgetter(*TIMING_FIELDS)
 _Action = Literal["created", "changed", "unchanged", "conflict", "refused", "failed"]
 
@@ -82,6 +83,8 @@ class AppliedSchema(msgspec.Struct, frozen=True):
     """Why the job was not written."""
     warnings: list[FieldErrorSchema] | UnsetType
     """Likely mistakes in the job, each with the fix."""
+    placement: PlacementSchema | UnsetType
+    """Where the job runs, unless it is disabled or was not written."""
 
 
 @dataclass(slots=True)
@@ -112,6 +115,11 @@ _ApplyStream = Annotated[StreamResponse, MediaTypes({"application/json": array_o
 
 
 class ApplyRoutes(ContextResource, tag="jobs"):
+    @route("GET /v1/jobs/{job}/placement", Permission.VIEW)
+    async def get_placement(self, request: Request, stored: ExistingJob) -> PlacementSchema:
+        """Where the job would run now."""
+        return Placements(self._services, self._context.scope(request).members).describe(stored.value)
+
     @route("POST /v1/apply", Permission.VIEW)
     async def apply(self, request: Request, body: _ApplyBody, preview: QueryFlag) -> _ApplyStream:
         """Create or change many jobs, parents before their dependents. If one job is invalid, nothing is written.
@@ -139,6 +147,10 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         checked, parts = await validate_jobs(self._context, visibility, body.jobs, calendars, channels, secrets)
         jobs = cooperatively(checked.items(), _JOBS_PER_TURN)
         plans = {name: self._plan(requested, visibility) async for name, requested in jobs}
+        placements = Placements(self._services, self._context.scope_of(visibility).members)
+        if not preview:
+            async for plan in cooperatively(plans.values()):
+                plan.warnings += [FieldErrorSchema(*each) for each in placements.warnings(plan.job)]
         # Refusals in dry runs are audited, too, because commands begin with a dry run and stop if it fails.
         if not (body.dry_run and preview):
             for name in (name for name, plan in plans.items() if plan.forbidden):
@@ -153,7 +165,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             part = [plans[name] for name in names]
             if exclusions is None:
                 failure = await self._write(part, author_of(request), failure)
-            rows = [encode(self._describe(plan, exclusions)) for plan in part]
+            rows = [encode(self._describe(plan, exclusions, placements)) for plan in part]
             await response.write(separator + b",".join(rows))
             separator = b","
             await asyncio.sleep(0)
@@ -193,7 +205,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             plan.action = "failed" if refusal.status == 503 else "refused"
             plan.problem = "; ".join(f"{each.field}: {each.message}" for each in refusal.errors) or refusal.detail
 
-    def _describe(self, plan: _JobPlan, exclusions: Exclusions | None) -> AppliedSchema:
+    def _describe(self, plan: _JobPlan, exclusions: Exclusions | None, placements: Placements) -> AppliedSchema:
         """Return the result for a job. With `exclusions`, include the next fires if its schedule changes."""
         name = plan.job.name
         old = None if plan.stored is None else plan.stored.value
@@ -210,7 +222,10 @@ class ApplyRoutes(ContextResource, tag="jobs"):
                 for key, job, known in versions
                 if job is not None and _timing(job) and (schedule := readable_schedule(job)) is not None
             }
-        return AppliedSchema("job", name, plan.action, changes, fires, plan.problem or UNSET, plan.warnings or UNSET)
+        placement = UNSET if plan.problem or plan.job.disabled else placements.describe(plan.job)
+        return AppliedSchema(
+            "job", name, plan.action, changes, fires, plan.problem or UNSET, plan.warnings or UNSET, placement
+        )
 
 
 class RequestedJob(NamedTuple):
@@ -233,9 +248,13 @@ async def validate_jobs(
     only name these `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
     now = context.services.now()
     members = context.services.cluster.members
-    check = partial(
+    validate = partial(
         validation.validate_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members
     )
+
+    def check(data: object, old: Job | None) -> Job:
+        return visibility.mark_private_parents(validate(data, old=old))
+
     node_warnings = refusal_warnings(context.services)
     checked: dict[str, RequestedJob] = {}
     indexes: dict[str, int] = {}
@@ -248,7 +267,7 @@ async def validate_jobs(
         indexes[name] = index
         stored = visibility.jobs.get(name)
         try:
-            job, warnings = _check_job(data, None if stored is None else stored.value, check, visibility)
+            job, warnings = check_job(data, None if stored is None else stored.value, check)
             warnings += [FieldErrorSchema(*each) for each in node_warnings(job)]
             checked[name] = RequestedJob(job, stored, warnings)
         except SpecError as error:
@@ -285,17 +304,15 @@ async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) 
     return Exclusions(records)
 
 
-def _check_job(
-    data: object, old: Job | None, check: Callable[..., Job], visibility: Visibility
-) -> tuple[Job, list[FieldErrorSchema]]:
+def check_job(data: object, old: Job | None, check: Callable[..., Job]) -> tuple[Job, list[FieldErrorSchema]]:
     """Return the job that a decoded object describes, and warnings. Raises SpecError, also for unknown fields. An
     unknown option that the `old` job has, too, is only a warning, because earlier releases ignored it."""
-    unknown = find_unknown_fields(Job, data, JOB_FIELDS)
+    unknown = find_unknown_fields(Job, data, _KNOWN_FIELDS)
     tolerated = [(field, message) for field, message in unknown if old is not None and _has_option(old, field)]
     errors = [found for found in unknown if found not in tolerated]
     fields = {field for field, _ in errors}
     try:
-        job = visibility.mark_private_parents(check(data, old=old))
+        job = check(data, old=old)
     except SpecError as error:
         raise SpecError(errors + [(field, what) for field, what in error.errors if field not in fields]) from None
     if errors:

@@ -4,25 +4,113 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from difflib import get_close_matches
 from typing import Final
+
+import msgspec
 
 from dkronpy.api.base.context import Services
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.member import Member, has_zero_count, strip_tag_count
 from dkronpy.core.model.runs.explanation import describe_obstacle
 from dkronpy.core.options.later_options import find_script_option
-from dkronpy.core.planner.missing_nodes import executor_obstacle
-from dkronpy.core.planner.placement.targeting import CandidateNodes, expected_members
+from dkronpy.core.planner.missing_nodes import executor_obstacle, join_names_with_verb
+from dkronpy.core.planner.placement.targeting import CandidateNodes, MatchingNodes, expected_members
+from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN
+from dkronpy.util.plain_text import join_names
 
 _CHAIN_VARIABLE_PATTERN: Final = re.compile(
     r"\b(RETURN_DATA_FILE|PARENTS_FILE|CHAIN_SCHEDULE_TIME|PARENT_\w{0,200}(DATA|PARAM_|JOB|STATUS|SCHEDULE_TIME)\w*)"
 )
 
 
-def candidates_of(services: Services) -> CandidateNodes:
+def candidates_of(services: Services, among: Sequence[Member] | None = None) -> CandidateNodes:
     """Return the nodes to pick from. Only the leader knows which are connected, so all live nodes count as such."""
-    members = services.cluster.members()
+    members = services.cluster.members() if among is None else among
     return CandidateNodes(members, services.mirror.drains, [member.name for member in members if member.is_alive])
+
+
+class PlacementSchema(msgspec.Struct, frozen=True, gc=False):
+    """Where a job would run now."""
+
+    nodes: int
+    """On how many nodes a run would start."""
+    total: int
+    """How many nodes there are, including those that are down or drained."""
+    summary: str
+    """Such as `on 1 of 4 nodes`."""
+    reason: str
+    """Which nodes these are, or why there are none."""
+
+
+class Placements:
+    """Says where the jobs of one request would run, among the `members` that its caller may see."""
+
+    def __init__(self, services: Services, members: Sequence[Member]) -> None:
+        self._members = expected_members({}, members)
+        self._candidates = candidates_of(services, members)
+        self._qualifier = " that your roles show" if len(members) < len(services.cluster.members()) else ""
+        self._tags = {f"{key}={value}" for member in self._members for key, value in member.tags.items()}
+        self._cache: dict[tuple[object, ...], PlacementSchema] = {}
+
+    def describe(self, job: Job) -> PlacementSchema:
+        fit = self._candidates.for_job(job)
+        key = (job.executor, fit.refusing, *job.tags.items())
+        if key not in self._cache:
+            self._cache[key] = self._describe(job, fit)
+        return self._cache[key]
+
+    def warnings(self, job: Job) -> list[tuple[str, str]]:
+        """Warn of a job that runs nowhere, or everywhere for lack of tags. Nodes that are down or drained count, so
+        that a reboot changes nothing."""
+        if job.disabled or job.is_external:
+            return []
+        fit = self._candidates.for_job(job)
+        matching = len(fit.alive) + len(fit.absent)
+        if matching > 1 and not job.tags:
+            intent = "every_node"
+            problem = 'there are none, so every node runs the job. Add one such as dkron_server: "true:1" to pick one'
+        elif not (matching or fit.refusing or any(map(has_zero_count, job.tags.values()))):  # These have their own.
+            intent = "no_node"
+            problem = f"{self.describe(job).reason}. Change the job, start such a node"
+        else:
+            return []
+        return [] if intent in job.intended else [("tags", f"{problem}, or write intended: [{intent}]")]
+
+    def _describe(self, job: Job, fit: MatchingNodes) -> PlacementSchema:
+        total = len(self._members)
+        if job.is_external:
+            return PlacementSchema(0, total, "elsewhere", "its hosts report the runs")
+        count = min(fit.limit, len(fit.alive))
+        reasons: list[str] = []
+        if count > MAX_EXECUTIONS_PER_RUN:
+            reasons.append(f"{count} nodes match, but a run can have at most {MAX_EXECUTIONS_PER_RUN}")
+            count = 0
+        elif count:
+            choice = f"any {count} of " if count < len(fit.alive) else ""
+            reasons.append(choice + join_names(fit.alive) if job.tags else "it has no tags")
+            if count < fit.limit:
+                reasons.append(f"its tags ask for {fit.limit}")
+        if fit.absent:
+            reasons.append(f"{join_names_with_verb(fit.absent_labels, 'is', 'are')} away")
+        if total == 1:
+            where = "the only node" if count else "none of the nodes"
+        else:
+            where = f"all {total} nodes" if count == total else f"{count or 'none'} of {total} nodes"
+        reason = "; ".join(reasons) or self._explain_no_node(job, fit)
+        return PlacementSchema(count, total, f"on {where}{self._qualifier}", reason)
+
+    def _explain_no_node(self, job: Job, fit: MatchingNodes) -> str:
+        if any(map(has_zero_count, job.tags.values())):
+            return "a tag has the count 0"
+        if expected_members(job.tags, self._members) and (obstacle := executor_obstacle(job, fit.refusing)):
+            return describe_obstacle(obstacle)
+        wanted = [f"{key}={strip_tag_count(value)}" for key, value in job.tags.items()]
+        for tag in wanted:
+            if tag not in self._tags:
+                nearest = get_close_matches(tag, self._tags, 1)
+                return f"no node has the tag {tag}" + (f" (the nearest is {nearest[0]})" if nearest else "")
+        return f"no node has {' and '.join(wanted)} together"
 
 
 def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
@@ -38,7 +126,8 @@ def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]
         fit = candidates.for_job(job)
         if fit.alive or fit.absent or not fit.refusing or (obstacle := executor_obstacle(job, fit.refusing)) is None:
             return _upgrade_warnings(job, outdated)
-        return [("tags", f"{describe_obstacle(obstacle)}. Change the job or those nodes, or choose other nodes")]
+        fix = "Change the job or those nodes, choose other nodes, or write intended: [no_node]"
+        return [] if "no_node" in job.intended else [("tags", f"{describe_obstacle(obstacle)}. {fix}")]
 
     return warnings
 

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Final, cast
 
 from aiohttp import BodyPartReader, web
 from aiohttp.http_exceptions import HttpProcessingError
+from msgspec.structs import asdict, replace
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import array_of, schema_ref
@@ -23,9 +24,9 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.requests import parse_counters
+from dkronpy.core.model.requests import BackupSet, parse_counters
 from dkronpy.core.planner.counters import restore_counters
-from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange
@@ -65,7 +66,7 @@ class JobBackup:
         old = get_job_definition(mirror, job.name)  # A name that was too long has been shortened.
         if old is not None and old.source:
             raise OwnedByDirectoryError.job(old)
-        self.jobs[job.name] = job
+        self.jobs[job.name] = replace(job, **asdict(parse_document(BackupSet, item)))
         self.counters[job.name] = counters
         if not validation.has_shadow_field(item):
             self._keep_shadow.add(job.name)

@@ -209,6 +209,10 @@ def _reset_field(job: Job, field: str) -> Job:
 
 def find_warnings(job: Job) -> list[tuple[str, str]]:
     """Return likely mistakes in a job that can be stored, as (field, message with the fix)."""
+    return [(field, message) for field, message in _find_mistakes(job) if field not in job.intended]
+
+
+def _find_mistakes(job: Job) -> list[tuple[str, str]]:
     warnings = [*find_schedule_mistakes(job), *find_plaintext_secrets(job)]
     for key, tag in job.tags.items():
         if has_zero_count(tag):

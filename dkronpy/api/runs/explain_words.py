@@ -207,6 +207,8 @@ def explain_no_fire(
 ) -> str:
     """Say why a definition has no fire in [start, end). `edits` are the changes of the job up to that time."""
     was = "was" if end <= now else "is"
+    if job.pruned:
+        return f"the job {was} disabled, because the set {job.applied_set} was applied without it"
     if job.removed_from:
         return f"the job {was} disabled, because it was removed from {job.removed_from} on {show(job.since)}"
     if job.disabled:

@@ -90,9 +90,12 @@ class Listing:
 
 _STYLES_BY_STATE = {
     **dict.fromkeys(("success", "alive", "created", "finished", "sent", "ok"), "green"),
-    **dict.fromkeys(("failed", "timed_out", "lost", "refused", "conflict", "unavailable", "critical"), "red"),
     **dict.fromkeys(
-        ("partially_failed", "skipped", "missed", "leaving", "changed", "kept", "held", "warning"), "yellow"
+        ("failed", "timed_out", "lost", "deleted", "refused", "conflict", "unavailable", "critical"), "red"
+    ),
+    **dict.fromkeys(
+        ("partially_failed", "skipped", "missed", "leaving", "changed", "renamed", "pruned", "kept", "held", "warning"),
+        "yellow",
     ),
     **dict.fromkeys(("running", "dispatched", "queued", "waiting"), "cyan"),
     **dict.fromkeys(("disabled", "shadow", "left", "unchanged"), "dim"),

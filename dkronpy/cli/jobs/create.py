@@ -15,6 +15,7 @@ from dkronpy.cli.base.parser import CommandParser, add_escalation_options, add_f
 from dkronpy.cli.base.terminal import format_relative
 from dkronpy.cli.jobs.apply.changes import print_changes
 from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
+from dkronpy.cli.jobs.details import describe_placement
 from dkronpy.cli.jobs.scripts import find_local_file, read_script
 from dkronpy.cli.jobs.secret_files import SecretFiles
 from dkronpy.client import Conflict, NotFound
@@ -245,12 +246,17 @@ def _find_option(field: str) -> str:
 
 
 def _describe_next_run(job: Job, parents: Sequence[str] | None, preview: Applied, now: datetime) -> str:
-    """Say when a new job will run, and where unless that depends on tags."""
+    """Say when a new job will run and where."""
     if job["disabled"]:
         return f"It is disabled: `dkron job toggle {job['name']}` enables it."
     everywhere = "on every node" if job["executor"] == "shell" else f"on every node that can run {job['executor']}"
     where = "" if job["tags"] else f" {everywhere}"
     runs = "would run" if job.get("shadow") else "runs"
+    if placement := preview.get("placement"):  # Servers up to 0.3.0 don't send it.
+        if not placement["nodes"]:
+            return f"It {runs} {describe_placement(placement)}."
+        if job["tags"] or placement["total"] > 1:
+            where = f" {placement['summary']}"
     if parents:
         return f"It {runs}{where} after {' and '.join(parents)}."
     if fires := preview.get("fires", {}).get("new"):

@@ -11,7 +11,7 @@ from dkronpy.cli.base.output import Detail, format_pairs, state_style
 from dkronpy.cli.base.terminal import format_blackout, format_escalation, format_moment, format_seconds
 
 if TYPE_CHECKING:
-    from dkronpy.client import GraphJob, Job, Silence
+    from dkronpy.client import GraphJob, Job, Placement, Silence
 
 
 def describe_job_state(job: Job) -> str:
@@ -19,6 +19,8 @@ def describe_job_state(job: Job) -> str:
     waiting = job.get("waiting", 0)
     if running := job["running"] - waiting:
         return f"running ({running})" if running > 1 else "running"
+    if job.get("pruned"):
+        return f"disabled (pruned from {job['applied_set']})"
     if job["disabled"]:
         return f"disabled (not in {removed})" if (removed := job.get("removed_from")) else "disabled"
     return "waiting" if waiting and "failed" not in job["status"] else describe_idle_state(job)
@@ -48,7 +50,11 @@ def describe_script(job: Job) -> str:
     return f"a script of {count} {'line' if count == 1 else 'lines'}" if count else ""
 
 
-def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> list[Detail]:
+def describe_placement(placement: Placement | None) -> str:
+    return f"{placement['summary']}: {placement['reason']}" if placement else ""
+
+
+def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = (), where: str = "") -> list[Detail]:
     """Return the lines of `dkron job show`, without most defaults. `silences` are the silences that name the job."""
     with_age = partial(format_moment, now=now)
     state = describe_job_state(job)
@@ -70,6 +76,7 @@ def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> l
         Detail("Shadow", "yes: its fires are recorded, but nothing starts" if job.get("shadow") else ""),
         Detail("Removed from", f"{removed}, {with_age(job['updated_at'])}" if removed else ""),
         Detail("Defined by", "" if removed else job.get("source", "")),
+        Detail("Set", job.get("applied_set", "")),
         Detail("Check", check, state_style(check)),
         *_describe_schedule(job),
         Detail("Next", "" if job["disabled"] else with_age(job["next"])),
@@ -81,6 +88,8 @@ def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> l
         Detail("Owner", " ".join(filter(None, (job["owner"], email)))),
         *_describe_notifications(job.get("notify") or {}),
         Detail("Tags", format_pairs(job["tags"])),
+        Detail("Would run" if job["disabled"] or job.get("shadow") else "Runs", where),
+        Detail("Intended", ", ".join(job.get("intended", ()))),
         Detail("Metadata", format_pairs(job["metadata"])),
         Detail("Executor", job["executor"]),
         *(
@@ -107,7 +116,7 @@ def _describe_job_silences(job: Job, silences: Sequence[Silence], now: datetime)
     yield from describe_silences(silences, now)
     # The silence of a node or of all channels can cover the job without naming it.
     if not any(silence["active"] for silence in silences):
-        yield Detail("Taken", f"by {user}" if (user := job.get("taken_by")) else "", "yellow")
+        yield Detail("Acknowledged", f"by {user}" if (user := job.get("taken_by")) else "", "yellow")
         yield Detail("Silenced", "yes: see dkron silence list" if job.get("silenced") else "", "yellow")
 
 

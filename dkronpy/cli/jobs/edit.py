@@ -50,7 +50,7 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
     job, etag = context.client.read_job(arguments.name)
     name = job["name"]  # the argument may be the former name of an imported job
     if job["source"]:
-        fix = f"Change it there, or take it over: dkron job take {name}"
+        fix = f"Change it there, or detach it: dkron job detach {name}"
         raise CommandError(f"job {name} comes from the directory {job['source']} on the servers", notes=(fix,))
     if arguments.script is not None:
         _replace_script(context, job, etag, read_script(arguments.script))
@@ -118,7 +118,7 @@ def _parse_job(name: str, text: str) -> dict[str, Any]:
     if not isinstance(job, dict):
         raise InvalidJobError([("", "must be the fields of the job, each with a name and a value")])
     if job.get("name") != name:
-        raise InvalidJobError([("name", f"must be {name}: jobs can't be renamed")])
+        raise InvalidJobError([("name", f"must be {name}: jobs are renamed with `dkron job rename`")])
     try:
         return embed_script(floats_to_text(job), "")
     except UsageError as error:

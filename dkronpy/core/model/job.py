@@ -237,11 +237,17 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     the job also runs without triggers, each needs a default."""
     notes: LongText = ""
     """What users should know about the job, such as what to do when it fails. In Markdown."""
+    intended: Annotated[List[Text], Field(max_length=MAX_MAP_ENTRIES)] = ()
+    """Turns warnings off: `every_node`, `no_node`, or the field that a warning names, such as `schedule`."""
     source: Annotated[str, READ_ONLY] = ""
     """The directory on the servers that defines the job; empty if there is none. Only its files can change the job."""
     removed_from: Annotated[str, READ_ONLY] = ""
     """The directory on the servers from which the job was removed; empty if there is none. The job has been disabled
     since `updated_at`."""
+    applied_set: Annotated[str, READ_ONLY] = ""
+    """The set that has applied the job, and may prune it; empty if there is none. Other edits keep it."""
+    pruned: Annotated[bool, READ_ONLY] = False
+    """Whether the job is disabled because its set was applied without it."""
     empty_concurrency: Annotated[bool, READ_ONLY] = False
     """Whether `concurrency` was written as "". Terraform plans a change unless it reads that back, and earlier releases
     can't read it from the store."""

@@ -97,6 +97,13 @@ class BackupCounters(Document, frozen=True, gc=False, omit_defaults=True):
                 return data
 
 
+class BackupSet(Document, frozen=True, gc=False, omit_defaults=True):
+    """The set of a job in a backup. See `Job`."""
+
+    applied_set: Text = ""
+    pruned: bool = False
+
+
 def parse_counters(data: object) -> JobState:
     """Read the counters in a backup's job. Raises SpecError."""
     return JobState(**msgspec.structs.asdict(parse_document(BackupCounters, data)))

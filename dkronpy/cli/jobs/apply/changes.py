@@ -9,13 +9,16 @@ from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
+from dkronpy.cli.jobs.details import describe_placement
 from dkronpy.cli.jobs.schedules import describe_fire
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     pass
 
 _DIFF_STYLES: Final = {"-": "red", "+": "green", " ": "dim", "@": "cyan"}
 _MAX_PRINTED_WARNINGS: Final = 20
+_MAX_NAMES_PER_PLACEMENT: Final = 50
 
 
 def print_changes(context: CommandContext, rows: Sequence[Mapping[str, Any]], *, detailed: bool) -> None:
@@ -26,10 +29,16 @@ def print_changes(context: CommandContext, rows: Sequence[Mapping[str, Any]], *,
     elif output.format is OutputFormat.TABULAR:
         shown = ({**row, "name": _format_label(row), "fields": ",".join(_list_fields(row))} for row in rows)
         output.print_rows(shown, Listing(keys="name action fields"), "")
+        _note_placements(context, rows)
     else:
         for row in rows:
-            fields = f" ({', '.join(_list_fields(row))})" if row["action"] == "changed" and not detailed else ""
-            output.print_line(sanitize(f"{row['action']:9} {_format_label(row)}{fields}"), state_style(row["action"]))
+            line = f"{row['action']:9} {_format_label(row)}"
+            if row["action"] in ("changed", "renamed") and not detailed:
+                parts = (f"was {each['old']}" if each["field"] == "name" else each["field"] for each in row["changes"])
+                line += f" ({', '.join(parts)})"
+            if where := describe_placement(row.get("placement")):
+                line = f"{line:40}  {where}"
+            output.print_line(sanitize(line), state_style(row["action"]))
             if detailed:
                 for text, style in format_diff(row):
                     output.print_line(text, style)
@@ -41,6 +50,16 @@ def print_changes(context: CommandContext, rows: Sequence[Mapping[str, Any]], *,
         context.warn(f"warning: {label}: {warning['field']}: {warning['message']}")
     if len(warnings) > _MAX_PRINTED_WARNINGS:
         context.note(f"dkron: {len(warnings) - _MAX_PRINTED_WARNINGS} more warnings: --format json shows all")
+
+
+def _note_placements(context: CommandContext, rows: Sequence[Mapping[str, Any]]) -> None:
+    """Say on standard error where the jobs run, unless that is the only node. A further column would break scripts."""
+    names: dict[str, list[str]] = {}
+    for row in sorted(rows, key=lambda row: row["action"] == "unchanged"):
+        if (placement := row.get("placement")) and (placement["nodes"], placement["total"]) != (1, 1):
+            names.setdefault(describe_placement(placement), []).append(row["name"])
+    for where, jobs in names.items():
+        context.warn(f"{join_names(jobs, _MAX_NAMES_PER_PLACEMENT)}: {where}")
 
 
 def _format_label(row: Mapping[str, Any]) -> str:

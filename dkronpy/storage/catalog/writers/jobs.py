@@ -102,7 +102,7 @@ class JobRecordWriter(Writer):
             _check_expected(current, expect)
             old = None if current is None else current.value
             now = self._now()
-            job = make(old)
+            job = _inherit_set(make(old), old)
             guards = [guard_unchanged(keys.job(name), current)]
             if old is not None:
                 if is_owned_by_directory(old, job.source, take):
@@ -249,6 +249,13 @@ def inherit_shadow(job: Job, old: Job | None) -> Job:
     flag, so that a shadow job doesn't start running by accident."""
     shadow = old is not None and old.shadow
     return job if job.shadow == shadow else msgspec.structs.replace(job, shadow=shadow)
+
+
+def _inherit_set(job: Job, old: Job | None) -> Job:
+    """Keep a job in its set when it is edited elsewhere, or it could never be pruned. Enabling it ends `pruned`."""
+    if old is not None and old.applied_set and not job.applied_set:
+        job = msgspec.structs.replace(job, applied_set=old.applied_set, pruned=old.pruned)
+    return msgspec.structs.replace(job, pruned=False) if job.pruned and not job.disabled else job
 
 
 def parent_errors(

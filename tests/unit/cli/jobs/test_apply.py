@@ -75,11 +75,11 @@ JOB = "{name: a, schedule: '@every 10s', executor: shell, executor_config: {comm
 
 
 def test_created_changed_unchanged(client: Client, apply: Apply) -> None:
-    add(client, "same", tags={"role": "db"})
+    add(client, "same", metadata={"a": "b"})
     add(client, "other", metadata={"team": "x"})
     result = apply(
         "- {name: new, schedule: '@hourly', executor: shell, executor_config: {command: date}, kind: job}\n"
-        "- {name: same, schedule: '@every 10s', executor: shell, executor_config: {command: date}, tags: {role: db}}\n"
+        "- {name: same, schedule: '@every 10s', executor: shell, executor_config: {command: date}, metadata: {a: b}}\n"
         "- {name: other, schedule: '@every 10s', executor: shell, executor_config: {command: ls}, retry: {on: any}}\n"
     )
 

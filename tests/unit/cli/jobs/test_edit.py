@@ -206,7 +206,7 @@ def test_jobs_of_a_directory_are_not_edited_here(dkron: Dkron, server: FakeServe
     result = dkron("job", "edit", "a")
     assert result.code == 1
     assert "comes from the directory /etc/dsari" in result.err
-    assert "dkron job take a" in result.err
+    assert "dkron job detach a" in result.err
 
 
 @pytest.mark.parametrize(

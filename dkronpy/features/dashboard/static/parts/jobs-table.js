@@ -49,6 +49,7 @@ function Row({ job, ticks, told, words, box }) {
       ${job.blocked_by.length > 0 && html`<div class="muted small"><${WaitsFor} jobs=${job.blocked_by} /></div>`}
       ${job.silenced && html`<${Silenced} takenBy=${job.taken_by} />`}
       ${job.running > 0 && job.usual_seconds && html`<div class="muted small">usually ${span(job.usual_seconds * 1000)}</div>`}
+      ${job.pruned && html`<div class="muted small path">pruned from ${job.applied_set}</div>`}
       ${job.removed_from && html`<div class="muted small path">not in ${job.removed_from}</div>`}</td>
     <td class="bars-cell"><${Strip} job=${job} ticks=${ticks} /></td>
     <td class="nowrap muted last" title=${last ? [show(last.at, 'full', job.timezone), last.seconds !== null && `took ${span(last.seconds * 1000)}`].filter(Boolean).join(', ') : ''}>${last && relative(last.at)}</td>

@@ -77,7 +77,7 @@ export const SECTIONS = [
 ];
 
 /** Fields that the server adds and users can't set. */
-const TOLD = new Set(['id', 'success_count', 'error_count', 'last_success', 'last_error', 'dependent_jobs', 'status', 'check', 'next', 'created_at', 'updated_at', 'running', 'waiting', 'missed_count', 'last_missed', 'usual_seconds', 'source', 'removed_from', 'flapping', 'silenced', 'taken_by', 'blocked_by', 'outage']);
+const TOLD = new Set(['id', 'success_count', 'error_count', 'last_success', 'last_error', 'dependent_jobs', 'status', 'check', 'next', 'created_at', 'updated_at', 'running', 'waiting', 'missed_count', 'last_missed', 'usual_seconds', 'source', 'removed_from', 'applied_set', 'pruned', 'flapping', 'silenced', 'taken_by', 'blocked_by', 'outage']);
 
 /** The fields of a job that users can set. */
 export function definitionOf(job) {

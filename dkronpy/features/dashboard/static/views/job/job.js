@@ -95,6 +95,7 @@ function Marks({ job }) {
   return html`${job.disabled && runs && html`<span class="pill">disabled</span>`}
     ${job.ephemeral && html`<span class="pill">ephemeral</span>`}
     ${job.source && html`<span class="pill" title="Edit this job in its directory">from ${job.source}</span>`}
+    ${job.applied_set && html`<span class="pill" title="The set's files define this job. Applying them undoes changes made here">${job.pruned ? 'pruned from' : 'in'} set ${job.applied_set}</span>`}
     ${job.removed_from && html`<span class="path" title="The job resumes when it is back in the directory">removed from ${job.removed_from}, ${show(job.updated_at, 'full', job.timezone)}</span>`}
     ${job.owner && html`<span class="muted">owned by <bdi>${job.owner}</bdi></span>`}
     <${Compared} job=${job} />`;
