@@ -69,13 +69,7 @@ class RoleRoutes(ContextResource, tag="access"):
         201: The new role."""
         if data.get("name") not in (None, name):
             raise invalid("name", f"must be {name!r}, as in the path")
-        _reject_built_in(name)
-        # Ignoring a misspelt condition would widen the role.
-        if unknown := find_unknown_fields(Role, data, _READ_ONLY_FIELDS):
-            raise SpecError(unknown)
-        role = parse_document(Role, {**data, "name": name})
-        if len(msgspec.json.encode(role)) > MAX_ROLE_BYTES:
-            raise SpecError([("", f"the role is too large: at most {MAX_ROLE_BYTES} bytes are allowed")])
+        role = parse_role(name, data)
         old, new = await self._catalog.roles.put(role, by=author_of(request))
         return respond(request, describe_role(new), status=201 if old is None else 200)
 
@@ -96,6 +90,18 @@ def describe_role(role: Role) -> dict[str, Any]:
 
 def _no_role(name: str) -> HttpError:
     return HttpError(404, f"there is no role {name[:80]!r}: GET /v1/roles lists them")
+
+
+def parse_role(name: str, data: JsonObject) -> Role:
+    """Return a role that can be stored. Raises SpecError or HttpError."""
+    _reject_built_in(name)
+    # Ignoring a misspelt condition would widen the role.
+    if unknown := find_unknown_fields(Role, data, _READ_ONLY_FIELDS):
+        raise SpecError(unknown)
+    role = parse_document(Role, {**data, "name": name})
+    if len(msgspec.json.encode(role)) > MAX_ROLE_BYTES:
+        raise SpecError([("", f"the role is too large: at most {MAX_ROLE_BYTES} bytes are allowed")])
+    return role
 
 
 def _reject_built_in(name: str) -> None:

@@ -332,6 +332,16 @@ class ClusterSettingsSchema(msgspec.Struct, frozen=True):
     updated_by: str
 
 
+def parse_settings(data: JsonObject) -> ClusterSettingsSpec:
+    """Return settings that can be stored. Raises SpecError or HttpError."""
+    spec = parse_document(ClusterSettingsSpec, data)
+    if named := [name for name, text in spec.env.items() if find_secret_names(text)]:
+        raise SpecError([(f"env.{name}", "can't be a secret, because every run gets it") for name in named])
+    if spec.timezone:
+        responses.parse_field("timezone", get_zone, spec.timezone)
+    return spec
+
+
 class SettingsRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/settings", Permission.VIEW_ALL)
     async def settings(self, request: Request) -> ClusterSettingsSchema:
@@ -347,12 +357,9 @@ class SettingsRoutes(ContextResource, tag="cluster"):
             stays. With it, `env` stays if it is left out.
         200: The settings, as changed."""
         reject_synonyms(body, ("env", "timezone"))
-        spec = parse_document(ClusterSettingsSpec, body)
+        spec = parse_settings(body)
         env = spec.env
-        if named := [name for name, text in env.items() if find_secret_names(text)]:
-            raise SpecError([(f"env.{name}", "can't be a secret, because every run gets it") for name in named])
         if spec.timezone:
-            responses.parse_field("timezone", get_zone, spec.timezone)
             await self._catalog.zones.choose(spec.timezone, by=author_of(request))
         if not spec.timezone or ("env" in body and env != self._describe().env):
             await self._catalog.controls.put_settings(env, by=author_of(request))

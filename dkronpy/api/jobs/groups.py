@@ -16,13 +16,12 @@ from dkronpy.api.base.responses import HttpError, JsonResponse, invalid, parse_f
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Int64, RunId, Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.records import ConcurrencyGroup
+from dkronpy.core.model.records import MAX_SLOTS, ConcurrencyGroup
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.model.unknown_fields import reject_synonyms
 from dkronpy.core.values.fields import check_group_name
 from dkronpy.core.values.scalars import as_int
 
-MAX_SLOTS: Final = 100_000
 _GroupName = Annotated[str, InPath({**STRING, "pattern": "^[- A-Za-z0-9_+.:@]{1,64}$"})]
 _MAX_SCHEMA: Final = {"type": "integer", "minimum": 1, "maximum": MAX_SLOTS, "default": 1}
 _GroupBody = Annotated[JsonObject, InBody(object_of(name=NULLABLE_STRING, max=_MAX_SCHEMA, description=NOTE_SCHEMA))]

@@ -17,6 +17,9 @@ from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Env, Text
 from dkronpy.core.values.units import TimeNs
 
+MAX_SLOTS: Final = 100_000
+"""The most runs that a concurrency group can allow at once."""
+
 
 class Sweep(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A backlog of undecided fires behind the cursor, from after the position (`start`, `job`) up to the time `to`.

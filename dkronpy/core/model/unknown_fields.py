@@ -68,7 +68,7 @@ def find_unknown_fields(record: type[Document], data: object, ignored: Collectio
     if not isinstance(data, dict):
         return []
     fields: _Object = expand_script(data) if record is Job else data
-    names = _inspect_record(record)[0]
+    names = inspect_record(record)[0]
     if not fields.keys() <= names:
         fields = {key: fields[key] for key in fields if key in names or key not in ignored}
     return list(islice(_check_object(record, fields, "", ()), MAX_REPORTED_FIELDS))
@@ -109,7 +109,7 @@ _NORMALIZED_SYNONYMS: Final = {
 
 
 def _check_object(record: type[Document], data: _Object, path: str, outer: Collection[str]) -> Iterator[FieldProblem]:
-    names, records = _inspect_record(record)
+    names, records = inspect_record(record)
     if not data.keys() <= names:
         inner: list[str] = []
         if record is Job:
@@ -117,7 +117,7 @@ def _check_object(record: type[Document], data: _Object, path: str, outer: Colle
         for field in writable_fields(record):
             name = field.encode_name
             if name in records and not _is_list(field.type):
-                inner += [f"{name}.{nested}" for nested in sorted(_inspect_record(records[name])[0])]
+                inner += [f"{name}.{nested}" for nested in sorted(inspect_record(records[name])[0])]
         yield from _check_keys(data, names, path, inner, outer)
     for name, nested_type in records.items():
         if name not in data:
@@ -148,7 +148,7 @@ def _check_options(job: _Object, top_level: Collection[str]) -> Iterator[FieldPr
     if isinstance(configs, dict):
         for name, options in cast("_Object", configs).items():
             if isinstance(options, dict) and name in processors.BUILT_IN_PROCESSORS:
-                known = _processor_options(name)
+                known = processor_options(name)
                 yield from _check_keys(cast("_Object", options), known, f"processors.{name}.", (), ())
 
 
@@ -180,7 +180,7 @@ def _check_keys(
 
 
 @functools.cache
-def _inspect_record(record: type[Document]) -> tuple[frozenset[str], dict[str, type[Document]]]:
+def inspect_record(record: type[Document]) -> tuple[frozenset[str], dict[str, type[Document]]]:
     """Return the names of a record's fields, and the record type of each field that holds nested records."""
     fields = writable_fields(record)
     nested_type = {field.encode_name: inner for field in fields if (inner := _find_record_type(field.type)) is not None}
@@ -226,7 +226,7 @@ def _hint_other_executors(option: str) -> str:
 
 
 @functools.cache
-def _processor_options(processor: str) -> frozenset[str]:
+def processor_options(processor: str) -> frozenset[str]:
     options = _RecordingOptions()
     processors.BUILT_IN_PROCESSORS[processor](OptionReader("", options))
     return frozenset(options)

@@ -20,15 +20,17 @@ JOB_INDEX_PATTERN: Final = re.compile(r"jobs\.([0-9]+)\.?")
 """Matches the start of a field path in the server's errors, such as `jobs.3.` for the fourth job of the request."""
 
 
-def read_files(context: CommandContext, names: Sequence[str]) -> list[FileDocument]:
-    """Return the documents of these files and directories, with the scripts that they name. Raises CommandError."""
+def read_files(context: CommandContext, names: Sequence[str], *, strict: bool = False) -> list[FileDocument]:
+    """Return the documents of these files and directories, with the scripts that they name. Raises CommandError, with
+    `strict` also for a warning."""
     from dkronpy.cli.base.files import list_document_files
 
     files = [file for name in names for file in list_document_files(name)]
-    return [_with_script(context, document, os.path.dirname(file)) for file in files for document in _read_file(file)]
+    found = ((document, os.path.dirname(file)) for file in files for document in _read_file(file))
+    return [_with_script(context, document, folder, strict=strict) for document, folder in found]
 
 
-def _with_script(context: CommandContext, document: FileDocument, folder: str) -> FileDocument:
+def _with_script(context: CommandContext, document: FileDocument, folder: str, *, strict: bool) -> FileDocument:
     place, job = document
     if not isinstance(job, dict) or job.get("kind", "job") != "job":
         return document
@@ -36,9 +38,12 @@ def _with_script(context: CommandContext, document: FileDocument, folder: str) -
         job = embed_script(job, folder)
     except UsageError as error:
         raise UsageError(f"{place}: {error}") from error
-    if file := find_local_file(job, folder):
+    if (file := find_local_file(job, folder)) and "executor_config.command" not in str(job.get("intended")):
         fix = f"To send it along, write script_file: {file} instead"
-        context.warn(f"warning: {place}: {file} is a file here, which nodes won't find. {fix}")
+        problem = f"{place}: {file} is a file here, which nodes won't find. {fix}"
+        if strict:
+            raise UsageError(problem, ["If the nodes have it too, write intended: [executor_config.command]"])
+        context.warn(f"warning: {problem}")
     return document._replace(value=job)
 
 
@@ -90,7 +95,7 @@ def _find_job_key(fields: dict[Any, Any]) -> str:
 
 
 def split_documents(
-    context: CommandContext, documents: Sequence[FileDocument], problems: list[str]
+    context: CommandContext, documents: Sequence[FileDocument], problems: list[str], *, offline: bool = False
 ) -> tuple[list[FileDocument], list[PlannedChange]]:
     """Return the documents that are jobs, and a planned change for each other document. Append errors to `problems`."""
     jobs: list[FileDocument] = []
@@ -118,7 +123,7 @@ def split_documents(
             from dkronpy.cli.jobs.apply.kinds import plan_change
 
             try:
-                plans.append(plan_change(context.client, document, channels))
+                plans.append(plan_change(None if offline else context.client, document, channels))
             except ValueError as error:
                 problems.extend(f"{place}: {line}" for line in str(error).splitlines())
         places.setdefault((kind, str(name)), place)

@@ -14,7 +14,7 @@ from dkronpy.client import Client, NotFound, Refused
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.outage import OWNER_CHANNEL, Escalation
-from dkronpy.core.model.records import ClusterSettingsSpec
+from dkronpy.core.model.records import MAX_SLOTS, ClusterSettingsSpec
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.planner.timing.calendars import prepare_calendar, summarize_events
 from dkronpy.core.schedule import ScheduleError
@@ -33,7 +33,8 @@ SETTINGS_NAME: Final = "cluster"
 
 
 class _GroupDocument(Record, frozen=True, gc=False):
-    max: Annotated[int, Field(ge=1)]
+    max: Annotated[int, Field(ge=1, le=MAX_SLOTS)]
+    """How many runs may be in flight at once."""
     description: Text = ""
 
 
@@ -81,9 +82,9 @@ class PlannedChange:
         }
 
 
-def plan_change(client: Client, document: FileDocument, channels: Collection[str] = ()) -> PlannedChange:
+def plan_change(client: Client | None, document: FileDocument, channels: Collection[str] = ()) -> PlannedChange:
     """Validate a document, and compare it with the server's version. `channels` names all channels that the applied
-    files define. Raises ValueError with a line for each problem."""
+    files define. Without a `client`, every object counts as new. Raises ValueError with a line for each problem."""
     data: Json = floats_to_text(document.value)
     kind = str(data.pop("kind"))
     handler = HANDLERS_BY_KIND[kind]
@@ -97,10 +98,13 @@ def plan_change(client: Client, document: FileDocument, channels: Collection[str
     try:
         if errors:
             raise SpecError(errors)
+        (check_group_name if kind == "group" else check_name)(name)
         if kind == "channel":
+            if client is None:
+                return PlannedChange(kind, name, written, {}, None, {})  # `check.py` validates it
             return _plan_channel_change(client, name, written, {*channels} - {name})
         record = _validate(handler.record, {**written, "name": name})
-        existing = _fetch_stored(client, kind, name)
+        existing = client and _fetch_stored(client, kind, name)
         old = None
         if existing is not None:
             old = _to_document(_validate(handler.record, _keep_writable(existing, handler.record)))
@@ -109,7 +113,7 @@ def plan_change(client: Client, document: FileDocument, channels: Collection[str
         raise ValueError("\n".join(problems)) from error
     except ValueError as error:
         raise ValueError(f"{kind}/{name}: {error}") from error
-    plan = PlannedChange(kind, name, written, _to_document(record), old, _get_defaults(handler.record))
+    plan = PlannedChange(kind, name, written, _to_document(record), old, get_defaults(handler.record))
     if isinstance(record, ClusterSettingsSpec) and old is not None:
         # Settings without a time zone keep the current one.
         plan.new["timezone"] = record.timezone or old["timezone"]
@@ -134,7 +138,7 @@ def _to_document(record: Record) -> Json:
     return {field: value for field, value in record.to_document().items() if field != "name"}
 
 
-def _get_defaults(record: type[Record]) -> Json:
+def get_defaults(record: type[Record]) -> Json:
     """Return the defaults of the fields that users can leave out."""
     required: Json = {field.name: msgspec.UNSET for field in writable_fields(record) if field.required}
     return {field: value for field, value in record(**required).to_document().items() if field not in required}
@@ -151,7 +155,7 @@ def _validate(record: type[Record], data: Json) -> Record:
 
 
 def _fetch_stored(client: Client, kind: str, name: str) -> Json | None:
-    """Return the server's version of an object; None if there is none. Raises ValueError for an invalid name."""
+    """Return the server's version of an object; None if there is none."""
     try:
         existing = HANDLERS_BY_KIND[kind].read(client, name)
     except NotFound:
@@ -178,11 +182,11 @@ def _plan_channel_change(client: Client, name: str, written: Json, pending_chann
     changed = response["changed_secrets"]
     new = _mark_changed_secrets(_keep_writable(response, Channel), changed, response["secrets"], "(new secret)")
     old = stored and _mark_changed_secrets(_keep_writable(stored, Channel), changed, stored["secrets"], "(secret)")
-    defaults = {key: value for key, value in _get_defaults(Channel).items() if new.get(key) is not None}
+    defaults = {key: value for key, value in get_defaults(Channel).items() if new.get(key) is not None}
     # The settings of each kind of channel, such as `mail`, have defaults of their own.
     for kind in defaults.keys() & CHANNEL_KINDS.keys():
         if record := field_record_type(kind):
-            defaults[kind] = _get_defaults(record)
+            defaults[kind] = get_defaults(record)
     return PlannedChange("channel", name, written, new, old, without_secrets(defaults))
 
 
@@ -206,13 +210,13 @@ def _mark_changed_secrets(document: Json, changed: Iterable[str], present: Itera
 HANDLERS_BY_KIND: Final[dict[str, _KindHandler]] = {
     "group": _KindHandler(
         _GroupDocument,
-        lambda client, name: client.group(check_group_name(name)),
+        Client.group,
         lambda client, name, new: client.define_group(name, new["max"], new.get("description") or ""),
         frozenset({"defined", "updated_at", "updated_by", "source", "running", "waiting"}),
     ),
     "calendar": _KindHandler(
         Calendar,
-        lambda client, name: client.calendar(check_name(name)),
+        Client.calendar,
         Client.put_calendar,
         frozenset({"holiday_days", "events", "warnings"}),
     ),
@@ -224,7 +228,7 @@ HANDLERS_BY_KIND: Final[dict[str, _KindHandler]] = {
     ),
     "role": _KindHandler(
         Role,
-        lambda client, name: client.role(check_name(name)),
+        Client.role,
         Client.put_role,
         frozenset({"built_in", "updated_at", "updated_by"}),
     ),

@@ -15,7 +15,7 @@ from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
 from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import DeferredBody, InBody, RecordName, ValidRecordName
 from dkronpy.api.base.query import QueryFlag
-from dkronpy.api.base.responses import HttpError, JsonResponse, invalid, respond
+from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import time_or_null
 from dkronpy.api.cluster.nodes import NotifierSchema, describe_plugin
@@ -141,10 +141,8 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         dry_run: Only check the channel, and say what would change.
         200: The channel, as changed.
         201: The new channel."""
-        if name == OWNER_CHANNEL:
-            raise invalid("name", f"{OWNER_CHANNEL!r} stands for the owner_email of each job: choose another name")
         data = await body()
-        change = await self._channels.put(name, data, by=author_of(request), check=_validate_channel, dry_run=dry_run)
+        change = await self._channels.put(name, data, by=author_of(request), check=check_transport, dry_run=dry_run)
         shown = {**await self._describe(request, name, change.new), "changed_secrets": change.secrets}
         return respond(request, shown, status=201 if change.old is None and not dry_run else 200)
 
@@ -225,7 +223,7 @@ def _test_message(channel: str, now: TimeNs, by: str) -> Notification:
     return Notification(channel, now, (NotificationSubject("test", outage),))
 
 
-def _validate_channel(channel: Channel) -> None:
+def check_transport(channel: Channel) -> None:
     """Try a channel with a test message, without sending it. Raises SpecError."""
     message = _test_message("", 1, "")
     facts = MessageFacts(message, tuple(map(SubjectFacts, message.subjects)), 1)

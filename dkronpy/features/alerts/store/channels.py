@@ -125,8 +125,8 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
         if stored is None and kept:
             raise SpecError([(field, UNDECRYPTABLE_MESSAGE) for field in kept])
         stored = stored or {}
-        channel = _validate_channel(channel_secrets.with_secrets(data, {field: stored[field] for field in kept}))
-        if errors := [*self._escalation_errors(name, channel), *self._team_errors(name, channel, old)]:
+        channel = parse_channel(name, channel_secrets.with_secrets(data, {field: stored[field] for field in kept}))
+        if errors := [*self._escalation_errors(channel), *self._team_errors(name, channel, old)]:
             raise SpecError(errors)
         check(channel)
         public, secrets = channel_secrets.split_secrets(channel)
@@ -146,11 +146,9 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
                 raise SpecError([(field, NO_KEY_MESSAGE) for field in secrets]) from None
         return ChannelRecord(public, ciphertext, self._now(), by, tuple(secrets))
 
-    def _escalation_errors(self, name: str, channel: Channel) -> Iterator[tuple[str, str]]:
+    def _escalation_errors(self, channel: Channel) -> Iterator[tuple[str, str]]:
         for index, other in enumerate(_escalation_targets(channel)):
-            if other == name:
-                yield f"escalate.to.{index}", "is this channel, which has been told already: name another one"
-            elif other != OWNER_CHANNEL and other not in self._mirror.table(CHANNELS):
+            if other != OWNER_CHANNEL and other not in self._mirror.table(CHANNELS):
                 yield f"escalate.to.{index}", unknown_channel_message(other)
 
     def _team_errors(self, name: str, channel: Channel, old: ChannelRecord | None) -> Iterator[tuple[str, str]]:
@@ -191,8 +189,14 @@ def _escalation_targets(channel: Channel) -> tuple[str, ...]:
     return () if channel.escalate is None else channel.escalate.to
 
 
-def _validate_channel(data: Mapping[str, Any]) -> Channel:
+def parse_channel(name: str, data: Mapping[str, Any]) -> Channel:
+    """Return the channel that `data` describes, without looking at other channels. Raises SpecError."""
+    if name == OWNER_CHANNEL:
+        raise SpecError([("name", f"{OWNER_CHANNEL!r} stands for the owner_email of each job: choose another name")])
     channel = parse_document(Channel, data)
+    if name in (targets := _escalation_targets(channel)):
+        problem = "is this channel, which has been told already: name another one"
+        raise SpecError([(f"escalate.to.{targets.index(name)}", problem)])
     if channel.notifier and (problems := notifier_problems(channel.notifier, channel.notifier_config)):
         raise SpecError([*problems])
     try:
