@@ -3096,6 +3096,38 @@ paths:
         '409': {$ref: '#/components/responses/Conflict'}
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
+    post:
+      operationId: createJoinCommand
+      x-needs: admin
+      tags: [cluster]
+      summary: The command line that installs another node as a service, with a new join token instead of the key.
+      description: The token serves any number of machines, until it expires or `DELETE /v1/tokens/{token}` revokes it.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                agent: {type: boolean, nullable: true, default: false, description: 'For a node that only runs jobs, instead of a server.'}
+                service: {type: boolean, nullable: true, description: 'With false, the answer is that of GET. Default: whether `dkron
+                    service install` set up this server.'}
+                ttl: {type: string, nullable: true, default: 1h, description: 'How long the token works, at most `7d`. Default: `1h`.'}
+              additionalProperties: false
+      responses:
+        '200':
+          description: The command line, and what else the node needs.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/JoinCommand'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/keyring:
     get:
       operationId: listKeys

@@ -1,22 +1,24 @@
-"""GET /v1/join-command: composes the command line of a new node from the settings of a server."""
+"""/v1/join-command: composes the command line of a new node from the settings of a server."""
 
 from __future__ import annotations
 
 import asyncio
 import base64
+import os
 import re
 import secrets
 import shlex
 import socket
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.context import ApiCluster
+from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import QueryBoolean
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond, retry_later
 from dkronpy.api.base.routing import ContextResource, route
@@ -24,12 +26,32 @@ from dkronpy.cluster.config import Backend, HostPort, Settings
 from dkronpy.cluster.config.keys import SettingKey, ValueKind
 from dkronpy.cluster.config.settings import GOSSIP_PORT, HTTP_PORT, RPC_PORT, SETTING_KEYS, etcd_port_for
 from dkronpy.cluster.replication.etcd.versions import INSTALL_ADVICE
+from dkronpy.cluster.rpc.join_token import AGENT_NAME_PREFIX, SERVER_NAME_PREFIX, JoinGrant, JoinToken
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.credentials import derive_join_secret
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
-from dkronpy.core.values.units import format_duration, format_size
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import Duration
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import DAY, HOUR, SECOND, format_duration, format_size
 from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4, bind_socket
+
+SERVICE_VARIABLE: Final = "DKRONPY_SERVICE"
+"""The units of `dkron service install` set it to `system` or `user`."""
+
+
+class JoinSpec(Document, frozen=True):
+    """The kind of node that is to join, and how."""
+
+    agent: bool = False
+    service: bool | None = None
+    ttl: Duration = HOUR
+
+    def check(self) -> None:
+        if not SECOND <= self.ttl <= 7 * DAY:
+            raise ValueError("ttl must be between 1s and 7d")
 
 
 class CommandLineSchema(msgspec.Struct, frozen=True):
@@ -62,6 +84,10 @@ def nodes_of(cluster: ApiCluster) -> list[Member]:
     return [member for member in cluster.members() if "dkron_server" in member.tags]
 
 
+def _living_servers(nodes: Sequence[Member]) -> list[Member]:
+    return [node for node in nodes if node.is_alive and node.tags.get("dkron_server") == "true"]
+
+
 class JoiningRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/join-command", Permission.ADMIN, errors=[409, 503])
     async def join_command(self, request: Request, agent: QueryBoolean) -> JsonResponse[JoinCommandSchema]:
@@ -77,6 +103,52 @@ class JoiningRoutes(ContextResource, tag="cluster"):
             raise HttpError(409, str(error)) from None
         self._auditor.record(author_of(request), AuditAction.READ, ObjectKind.KEYRING, detail="for a new node")
         return respond(request, command, headers={"Cache-Control": "no-store"})
+
+    @route("POST /v1/join-command", Permission.ADMIN, errors=[409, 503, 507])
+    async def create_join_command(
+        self, request: Request, spec: Annotated[JoinSpec, InBody(strict=True)]
+    ) -> JsonResponse[JoinCommandSchema]:
+        """The command line that installs another node as a service, with a new join token instead of the key.
+
+        The token serves any number of machines, until it expires or `DELETE /v1/tokens/{token}` revokes it.
+
+        agent: For a node that only runs jobs, instead of a server.
+        service: With false, the answer is that of GET. Default: whether `dkron service install` set up this server.
+        ttl: How long the token works, at most `7d`. Default: `1h`.
+        200: The command line, and what else the node needs."""
+        settings = self._settings()
+        installed_as = os.environ.get(SERVICE_VARIABLE)
+        if spec.service is False or not (spec.service or installed_as):
+            return await self.join_command(request, spec.agent)
+        if settings.advertise_addr.is_loopback:
+            fix = "give it a key and --bind-addr 0.0.0.0, or use --no-service for a node on the same machine"
+            raise HttpError(409, f"no other machine can join, because this server only listens on loopback: {fix}")
+        key = await self._find_primary_key()
+        nodes = nodes_of(self._cluster)
+        join = build_join_command(settings, nodes, key, agent=spec.agent, with_secrets=bool(key))
+        if key:
+            options, note = await self._issue_token(spec, key, by=author_of(request))
+        else:
+            options = join.command.arguments[1:]
+            note = "The line has no token, because the cluster has no key: anybody can join. Set encrypt on every node."
+        command = CommandLineSchema(
+            {}, ["service", "install", *(["--user"] if installed_as == "user" else []), *options]
+        )
+        join = msgspec.structs.replace(join, command=command, notes=[note, *join.notes])
+        return respond(request, join, headers={"Cache-Control": "no-store"})
+
+    async def _issue_token(self, spec: JoinSpec, key: str, *, by: str) -> tuple[list[str], str]:
+        """Store a new join token. Return the options that redeem it, and a note about it."""
+        settings = self._settings()
+        name = (AGENT_NAME_PREFIX if spec.agent else SERVER_NAME_PREFIX) + secrets.token_hex(4)
+        _, record = await self._catalog.tokens.create(name, (), self._now() + spec.ttl, by=by)
+        others = [node for node in _living_servers(nodes_of(self._cluster)) if node.name != settings.node_name]
+        addresses = [settings.advertise_rpc_addr, *(node.tags["rpc_addr"] for node in others)]
+        token = JoinToken(name, derive_join_secret(base64.b64decode(key), name, record), addresses)
+        options = [*([] if spec.agent else ["--server"]), "--join-token", token.to_text()]
+        note = f"The token serves any number of machines until {format_rfc3339(record.expires // SECOND * SECOND)}."
+        note += f" To end it earlier: dkron token revoke {name}"
+        return options + _SettingFlags(settings, _RPC_TLS_SETTINGS).arguments, note
 
     async def _find_primary_key(self) -> str:
         """Return the key with which the nodes encrypt, which need not be the configured one; "" if there is none."""
@@ -102,32 +174,53 @@ _PER_NODE_SETTINGS: Final = {
     *("node-name", "tags", "region", "datacenter", "http-addr", "rpc-port", "etcd", "etcd-port"),
     *("job-dir", "job-dir-remove", "trigger-dir", "log-level", "log-format"),
 }
+_RPC_TLS_SETTINGS: Final = ("rpc-cert-file", "rpc-key-file", "rpc-ca-file", "rpc-tls-optional")
 _AGENT_SETTINGS: Final = {
-    *("profile", "allow-unencrypted", "allow-su", "allow-executors", "allow-commands"),
-    *("rpc-cert-file", "rpc-key-file", "rpc-ca-file", "rpc-tls-optional"),
+    "profile",
+    "allow-unencrypted",
+    "allow-su",
+    "allow-executors",
+    "allow-commands",
+    *_RPC_TLS_SETTINGS,
 }
 """The only settings that a node gets if it is not a server."""
 _CERTIFICATE_SETTINGS: Final = frozenset({"http-cert-file", "http-key-file", "rpc-cert-file", "rpc-key-file"})
 """Files of which each node has its own."""
+_GRANTED_FILE_SETTINGS: Final = {
+    *("http-token-file", "http-client-ca-file", "oidc-client-secret-file", "oidc-ca-file"),
+    *("backend-ca-file", "backend-cert-file", "backend-key-file", "history-password-file"),
+}
+"""Files that a new server gets for its join token."""
 _PASSWORD_PATTERN: Final = re.compile(r"(://[^/:@]*):[^/]*@")
 _SECRET_PATTERN: Final = re.compile(r"(?<=[?&])[^=&]*(?:password|authMechanismProperties)=[^&]*&?", re.IGNORECASE)
 _FILE_OPTION_PATTERN: Final = re.compile(r"[?&][^=&]+=(/[^&]+)")
 _LOOPBACK_PATTERN: Final = re.compile(r"(?:^|[/@,])(?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/,]|$)")
+_ETCD_NOTE: Final = f"Every server, this one too, needs the program etcd: {INSTALL_ADVICE}"
 _MAX_LOCAL_NODES: Final = 100
 
 
-def build_join_command(settings: Settings, nodes: Sequence[Member], key: str, *, agent: bool) -> JoinCommandSchema:
+def build_join_grant(settings: Settings, nodes: Sequence[Member], key: str, *, agent: bool) -> JoinGrant:
+    """Return what a join token yields. The arguments are those of `build_join_command`. Raises OSError."""
+    join = build_join_command(settings, nodes, key, agent=agent, with_secrets=True)
+    paths = {name: getattr(settings, name.replace("-", "_")) for name in _GRANTED_FILE_SETTINGS}
+    files = {} if agent else {name: path.read_bytes() for name, path in paths.items() if path is not None}
+    notes = [note for note in join.notes if note != _ETCD_NOTE]  # The installer looks for etcd itself.
+    return JoinGrant([*join.command.arguments[1:], "--encrypt", key], files, notes)
+
+
+def build_join_command(
+    settings: Settings, nodes: Sequence[Member], key: str, *, agent: bool, with_secrets: bool = False
+) -> JoinCommandSchema:
     """Return how to start a server, or an `agent`, that joins the `nodes`. `settings` belong to this server, and `key`
     is the cluster's gossip key in base64, or empty. Raises NoFreePortsError."""
     same_machine = settings.advertise_addr.is_loopback
     names = _AGENT_SETTINGS if agent else SETTING_KEYS.keys() - _COMPUTED_SETTINGS - _PER_NODE_SETTINGS
     if settings.history_file:
         names = names - {"history"}
-    shared = _SettingFlags(settings, [name for name in SETTING_KEYS if name in names])
+    shared = _SettingFlags(settings, [name for name in SETTING_KEYS if name in names], with_secrets=with_secrets)
     arguments = ["agent", *([] if agent else ["--server"])]
-    for node in nodes:
-        if node.is_alive and node.tags.get("dkron_server") == "true":
-            arguments += ["--retry-join", str(HostPort(node.addr, node.port))]
+    for node in _living_servers(nodes):
+        arguments += ["--retry-join", str(HostPort(node.addr, node.port))]
     if not agent and settings.backend is Backend.EMBEDDED:
         arguments.append("--bootstrap-expect=2")  # so that it never starts a cluster of its own
     notes = [*shared.withheld_note()]
@@ -137,7 +230,7 @@ def build_join_command(settings: Settings, nodes: Sequence[Member], key: str, *,
         arguments += _remote_node_flags(settings, agent=agent)
         notes += [*shared.machine_notes(), *_remote_node_notes(settings, agent=agent)]
     if not agent and settings.backend is Backend.EMBEDDED:
-        notes.append(f"Every server, this one too, needs the program etcd: {INSTALL_ADVICE}")
+        notes.append(_ETCD_NOTE)
     if tags := shlex.join(_SettingFlags(settings, ["tags"]).arguments):
         notes.append(f"Jobs that ask for the tags of {settings.node_name} only run there too if you add: {tags}")
     command = CommandLineSchema({SETTING_KEYS["encrypt"].variable: key} if key else {}, arguments + shared.arguments)
@@ -148,7 +241,9 @@ def build_join_command(settings: Settings, nodes: Sequence[Member], key: str, *,
 class _SettingFlags:
     """The flags for the named settings that differ from their defaults, with notes on what flags can't carry."""
 
-    def __init__(self, settings: Settings, names: Sequence[str]) -> None:
+    def __init__(self, settings: Settings, names: Sequence[str], *, with_secrets: bool = False) -> None:
+        self._with_secrets = with_secrets
+        """Whether the flags are for a grant, which is encrypted and also carries files."""
         self.arguments: list[str] = []
         self._withheld: list[str] = []
         """The variables of secrets and templates, which don't belong in a command line."""
@@ -163,7 +258,7 @@ class _SettingFlags:
             if value == field.get_default(call_default_factory=True, validated_data=vars(settings)):
                 continue
             # Secret settings are declared with `repr=False`. The history's URL can be shown without its password.
-            if (field.repr or name == "history") and SETTING_KEYS[name].kind is not ValueKind.TEXT:
+            if with_secrets or ((field.repr or name == "history") and SETTING_KEYS[name].kind is not ValueKind.TEXT):
                 self._add(SETTING_KEYS[name], value)
             else:
                 self._withheld.append(SETTING_KEYS[name].variable)
@@ -173,10 +268,11 @@ class _SettingFlags:
             self.arguments.append(f"--{key.flag}")
             return
         for text in _format_values(key, value):
-            if isinstance(value, Path):
+            if isinstance(value, Path) and not (self._with_secrets and key.name in _GRANTED_FILE_SETTINGS):
                 (self._certificates if key.name in _CERTIFICATE_SETTINGS else self._files).append(text)
             elif key.name in ("history", "backend-machine"):
-                text = self._strip_passwords(key, text)
+                public = self._strip_passwords(key, text)
+                text = text if self._with_secrets else public
             self.arguments += [f"--{key.flag}", text]
 
     def _strip_passwords(self, key: SettingKey, address: str) -> str:
@@ -193,7 +289,7 @@ class _SettingFlags:
         return public
 
     def withheld_note(self) -> Iterator[str]:
-        if self._withheld:
+        if self._withheld and not self._with_secrets:
             yield f"The line has no passwords or templates. Set these as on this server: {', '.join(self._withheld)}"
 
     def machine_notes(self) -> Iterator[str]:
@@ -212,6 +308,8 @@ def _format_values(key: SettingKey, value: Any) -> list[str]:
         return ["none"]
     if key.kind is ValueKind.TAGS:
         return [f"{name}={text}" for name, text in value.items()]
+    if key.kind is ValueKind.HEADERS:
+        return [f"{name}:{text}" for name, text in value]
     if key.kind in (ValueKind.LIST, ValueKind.LINES):
         return [str(item) for item in value]
     if isinstance(value, Path):
@@ -245,7 +343,6 @@ def _remote_node_notes(settings: Settings, *, agent: bool) -> Iterator[str]:
     if not agent and settings.backend is Backend.EMBEDDED:
         ports.append(str(settings.etcd_port))
     yield f"The machines must reach each other at the ports {', '.join(ports)}."
-    yield "The node takes its machine's name, and keeps its data in ./dkron.data; see --node-name and --data-dir."
     if not agent and settings.job_dir is not None:
         yield f"To keep the jobs of {settings.job_dir.absolute()} in sync there too, copy it and add --job-dir."
 

@@ -47,7 +47,7 @@ class RpcEndpoint:
         keys: KeyProvider,
         serve: Callable[[RpcChannel[Any]], Awaitable[None]],
         *,
-        on_unknown_key: Callable[[str, str], None] | None = None,
+        on_unknown_key: Callable[[str, str], object] | None = None,
         on_end: Callable[[Exception], None] | None = None,
         clock: Callable[[], TimeNs] = time.time_ns,
     ) -> Handler:
@@ -77,7 +77,7 @@ class RpcEndpoint:
         respond: Callable[[Any], object],
         *,
         timeout_seconds: float | None = None,
-        on_unknown_key: Callable[[str, str], None] | None = None,
+        on_unknown_key: Callable[[str, str], object] | None = None,
     ) -> Handler:
         """Return an aiohttp handler that answers each request with the result of `respond`, which may be a coroutine
         function. The connection is closed `timeout_seconds` after the handshake."""
@@ -113,7 +113,7 @@ class RpcEndpoint:
             yield channel
 
     async def call(
-        self, dialer: Dialer, name: str, keys: KeyProvider, peer: str, address: str, request: object = None
+        self, dialer: Dialer, name: str, keys: KeyProvider, peer: str | None, address: str, request: object = None
     ) -> Any:
         """Send one request to the node named `peer`, and return the response. Raises the same errors as `connect`."""
         async with self.connect(dialer, name, keys, address, peer) as channel:

@@ -56,6 +56,11 @@ class TokenRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     used_from: str = ""
     """The address from which it was last used."""
 
+    @property
+    def is_for_joining(self) -> bool:
+        """Whether new nodes use the token to fetch the cluster's key. Each token of the API has a role."""
+        return not self.roles
+
     def has_role(self, role: str) -> bool:
         return role in self.roles and not self.revoked
 
@@ -73,6 +78,12 @@ def generate_token() -> str:
 def hash_token(token: str) -> str:
     """Return the digest that is stored in place of a token or a session cookie."""
     return hashlib.sha256(token.encode("utf-8", "surrogateescape")).hexdigest()
+
+
+def derive_join_secret(cluster_key: bytes, name: str, token: TokenRecord) -> bytes:
+    """Return the secret of a join token. Readers of the store lack the key for that, and agents lack the record."""
+    fields = ("dkron join", name, token.digest, token.expires)
+    return hmac.digest(cluster_key, msgspec.json.encode(fields), "sha256")[:SIGNATURE_BYTES]
 
 
 # ---- The sessions of users who have signed in at the identity provider. The store has only a digest of their cookies.

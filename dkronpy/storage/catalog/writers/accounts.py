@@ -114,7 +114,7 @@ def all_roles(mirror: Mirror) -> dict[str, Role]:
 REVOKED_TOKEN_RETENTION_NS: Final = 30 * DAY
 """The record of a revoked token is kept this long, so that clients can be told why the token is rejected."""
 _MAX_PRUNED_TOKENS: Final = 5
-"""Creating a token also deletes up to this many records of tokens that were revoked long ago."""
+"""Creating a token also deletes up to this many tokens that were revoked long ago, or expired join tokens."""
 
 
 class TokenWriter(NamedRecords[TokenRecord]):
@@ -167,7 +167,7 @@ class TokenWriter(NamedRecords[TokenRecord]):
             detail = ", ".join(record.roles)
             values = self._audit_values(name, record)
             operations.append(self._audit(by, AuditAction.CREATED, ObjectKind.TOKEN, name, detail=detail, new=values))
-            for old in self._find_prunable(now - REVOKED_TOKEN_RETENTION_NS, name):
+            for old in self._find_prunable(now, name):
                 guards.append(guard_unchanged(self._keys.token(old), self._mirror.tokens[old]))
                 operations.append(Delete(self._keys.token(old)))
             # Writing the roles again, unchanged, stops a deletion that began before the token was there.
@@ -182,10 +182,16 @@ class TokenWriter(NamedRecords[TokenRecord]):
             if role not in known:
                 raise JobError(f"roles.{index}", f"there is no role {role!r}: choose from {', '.join(known)}")
 
-    def _find_prunable(self, before: TimeNs, new_name: str) -> list[str]:
-        """Return the names of a few tokens that were revoked before a time, except for the token being created."""
+    def _find_prunable(self, now: TimeNs, new_name: str) -> list[str]:
+        """Return the names of a few tokens that are no longer needed, except for the token being created."""
+
+        def is_old(token: TokenRecord) -> bool:
+            if token.is_for_joining:
+                return token.is_expired(now - DAY)
+            return 0 < token.revoked < now - REVOKED_TOKEN_RETENTION_NS
+
         tokens = self._mirror.tokens.items()
-        old = [name for name, token in tokens if 0 < token.value.revoked < before and name != new_name]
+        old = [name for name, token in tokens if is_old(token.value) and name != new_name]
         return old[:_MAX_PRUNED_TOKENS]
 
     async def revoke(self, name: str, *, by: str) -> TokenRecord | None:

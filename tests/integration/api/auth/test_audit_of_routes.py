@@ -110,6 +110,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("undrain", "POST", f"/v1/nodes/{NODE}/undrain", None, ("undrained", "node", NODE)),
     ("keyring", "GET", "/v1/keyring", None, ("read", "keyring", "")),
     ("removeNode", "DELETE", "/v1/nodes/gone", None, ("deleted", "node", "gone")),
+    ("createJoinCommand", "POST", "/v1/join-command", {}, ("read", "keyring", "")),
     ("joinCommand", "GET", "/v1/join-command", None, ("read", "keyring", "")),
     ("installKey", "POST", "/v1/keyring/install", KEY, ("created", "keyring", "")),
     ("useKey", "POST", "/v1/keyring/use", KEY, ("used", "keyring", "")),
