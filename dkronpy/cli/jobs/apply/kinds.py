@@ -104,7 +104,7 @@ def plan_change(client: Client | None, document: FileDocument, channels: Collect
                 return PlannedChange(kind, name, written, {}, None, {})  # `check.py` validates it
             return _plan_channel_change(client, name, written, {*channels} - {name})
         record = _validate(handler.record, {**written, "name": name})
-        existing = client and _fetch_stored(client, kind, name)
+        existing = None if client is None else _fetch_stored(client, kind, name)
         old = None
         if existing is not None:
             old = _to_document(_validate(handler.record, _keep_writable(existing, handler.record)))
