@@ -16,24 +16,24 @@ RUN python3 -m venv /opt/dkron \
         requirements-dev.txt >/opt/build/requirements.txt \
     && /opt/build/bin/pip install --no-cache-dir --require-hashes --no-deps -r /opt/build/requirements.txt
 COPY . .
-# Leaves out the sources of compiled modules, and all AWS service descriptions except DynamoDB and login.
+# Only the sources of compiled modules are left out. Images that build on this one need pip to add plug-ins, and whole
+# packages: pip wouldn't notice that botocore lacks the description of a service.
 RUN /opt/build/bin/pip wheel --no-deps --no-build-isolation --wheel-dir /wheels . \
     && /opt/dkron/bin/pip install --no-cache-dir --no-deps --no-index /wheels/*.whl \
     && /opt/dkron/bin/pip check \
-    && /opt/dkron/bin/pip uninstall --yes --quiet pip setuptools wheel \
-    && cd /opt/dkron/lib/python3*/site-packages \
-    && find . -type f \( -name '*.c' -o -name '*.pyx' \) -delete \
-    && find botocore/data -mindepth 1 -maxdepth 1 -type d ! -name dynamodb ! -name 'sso*' ! -name sts ! -name signin -exec rm -r {} +
+    && /opt/dkron/bin/pip uninstall --yes --quiet setuptools wheel \
+    && find /opt/dkron/lib -type f \( -name '*.c' -o -name '*.pyx' \) -delete
 
 FROM ${PYTHON_IMAGE}
 # tini passes TERM and HUP to the agent and reaps orphaned processes of jobs. Servers run etcd for their store. It only moves
-# up by one minor version at a time, so a new base image must not skip one.
+# up by one minor version at a time, so a new base image must not skip one. Dkron's own chart starts /usr/local/bin/dkron.
 RUN missing="$(command -v tini >/dev/null || echo tini) $(command -v etcd >/dev/null || echo etcd-server)" \
     && if [ "$missing" != " " ]; then \
         apt-get update && apt-get install --yes --no-install-recommends $missing && rm -rf /var/lib/apt/lists/*; \
     fi \
     && useradd --uid 8946 --user-group --create-home dkron \
-    && install --directory --owner dkron --group dkron --mode 0700 /var/lib/dkron /cluster
+    && install --directory --owner dkron --group dkron --mode 0700 /var/lib/dkron /cluster \
+    && ln -s /opt/dkron/bin/dkron /usr/local/bin/dkron
 COPY --from=build /opt/dkron /opt/dkron
 COPY deploy/docker/check-volume deploy/docker/init-cluster /usr/local/bin/
 ENV PATH=/opt/dkron/bin:$PATH \
