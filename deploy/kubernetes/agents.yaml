@@ -1,28 +1,38 @@
+# Generated from deploy/helm by .ci/manifests.py.
 # An agent on every machine, named after it. Jobs run inside the pod, with the programs of its image.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: dkron-agent
-  labels: &labels {app.kubernetes.io/name: dkron, app.kubernetes.io/component: agent}
+  labels:
+    app.kubernetes.io/name: dkron
+    app.kubernetes.io/component: agent
 spec:
   selector:
-    matchLabels: *labels
+    matchLabels: {app.kubernetes.io/name: dkron, app.kubernetes.io/component: agent}
   template:
     metadata:
-      labels: *labels
+      labels:
+        app.kubernetes.io/name: dkron
+        app.kubernetes.io/component: agent
     spec:
-      automountServiceAccountToken: false # to run Jobs, see jobs.yaml
+      automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
         runAsUser: 8946
         runAsGroup: 8946
+        fsGroup: 8946
         seccompProfile: {type: RuntimeDefault}
       initContainers:
-        # The machine's directory belongs to root.
+        # A new volume belongs to root.
         - name: own-data
           image: dkronpy
+          resources:
+            requests:
+              cpu: 100m
+              memory: 128Mi
           command: [install, --directory, --owner=8946, --group=8946, --mode=0700, /var/lib/dkron]
           securityContext:
             runAsNonRoot: false
@@ -34,25 +44,15 @@ spec:
       containers:
         - name: dkron
           image: dkronpy
+          resources:
+            requests:
+              cpu: 100m
+              memory: 128Mi
           args: [agent]
-          env:
-            - name: DKRON_NODE_NAME
-              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-            - name: POD_IP
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - {name: DKRON_BIND_ADDR, value: "0.0.0.0"}
-            - {name: DKRON_ADVERTISE_ADDR, value: "$(POD_IP)"}
-            - {name: DKRON_RETRY_JOIN, value: dkron-servers}
-            - {name: DKRON_RETRY_INTERVAL, value: 5s}
-            - {name: DKRON_LOG_FORMAT, value: json}
-            - {name: DKRON_TAG, value: role=worker}
-            - name: DKRON_ENCRYPT
-              valueFrom: {secretKeyRef: {name: dkron, key: encrypt}}
-          ports:
-            - {name: gossip-tcp, containerPort: 8946, protocol: TCP}
-            - {name: gossip-udp, containerPort: 8946, protocol: UDP}
-            - {name: rpc, containerPort: 6868}
-          # Agents have no HTTP API. They answer /hello on the RPC port.
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          # Every node answers /hello on its RPC port.
           startupProbe:
             httpGet: {path: /hello, port: rpc}
             periodSeconds: 2
@@ -62,11 +62,23 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
-          resources:
-            requests: {cpu: 100m, memory: 128Mi}
+          env:
+            - name: DKRON_NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: DKRON_BIND_ADDR, value: "0.0.0.0"}
+            - {name: DKRON_ADVERTISE_ADDR, value: "$(POD_IP)"}
+            - {name: DKRON_RETRY_JOIN, value: dkron-servers}
+            - name: DKRON_ENCRYPT
+              valueFrom: {secretKeyRef: {name: "dkron", key: encrypt}}
+            - {name: "DKRON_LOG_FORMAT", value: "json"}
+            - {name: "DKRON_RETRY_INTERVAL", value: "5s"}
+            - {name: "DKRON_TAG", value: "role=worker"}
+          ports:
+            - {name: gossip-tcp, containerPort: 8946, protocol: TCP}
+            - {name: gossip-udp, containerPort: 8946, protocol: UDP}
+            - {name: rpc, containerPort: 6868}
           volumeMounts:
             - {name: data, mountPath: /var/lib/dkron}
       volumes:

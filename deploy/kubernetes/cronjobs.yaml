@@ -1,3 +1,4 @@
+# Generated from deploy/helm by .ci/manifests.py.
 # Lets agents watch and switch the CronJobs of a namespace while these move to dkronpy (docs/shadow.md). Apply it in
 # each such namespace, and delete it afterwards: whoever may patch a CronJob can run any pod there.
 #   kubectl apply --namespace NAME -f cronjobs.yaml
@@ -6,6 +7,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: dkron-cronjobs
+  labels:
+    app.kubernetes.io/name: dkron
 rules:
   # To compare.
   - apiGroups: [batch]
@@ -18,7 +21,7 @@ rules:
   - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]
-  # To take jobs and give them back.
+  # To cut jobs over and give them back.
   - apiGroups: [batch]
     resources: [cronjobs, cronjobs/status]
     verbs: [patch]
@@ -27,11 +30,13 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: dkron-cronjobs
+  labels:
+    app.kubernetes.io/name: dkron
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: dkron-cronjobs
 subjects:
   - kind: ServiceAccount
-    name: dkron-agent
-    namespace: dkron
+    name: "dkron-agent"
+    namespace: "dkron"

@@ -1,3 +1,4 @@
+# Generated from deploy/helm by .ci/manifests.py.
 # Lets agents run Jobs (docs/executors.md). They run in a namespace of their own, because whoever may create pods in a
 # namespace can also read its Secrets. Apply this file, and then set in agents.yaml:
 #   serviceAccountName: dkron-agent
@@ -11,13 +12,17 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: dkron-agent
-  namespace: dkron
+  namespace: "dkron"
+  labels:
+    app.kubernetes.io/name: dkron
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: dkron-jobs
-  namespace: dkron-jobs
+  namespace: "dkron-jobs"
+  labels:
+    app.kubernetes.io/name: dkron
 rules:
   - apiGroups: [batch]
     resources: [jobs]
@@ -36,12 +41,14 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: dkron-jobs
-  namespace: dkron-jobs
+  namespace: "dkron-jobs"
+  labels:
+    app.kubernetes.io/name: dkron
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: dkron-jobs
 subjects:
   - kind: ServiceAccount
-    name: dkron-agent
-    namespace: dkron
+    name: "dkron-agent"
+    namespace: "dkron"

@@ -1,4 +1,4 @@
-# Copies a cluster from an outside etcd to the volume of the first server, while no server runs (docs/deployment.md). It only
+# Copies a cluster from an outside etcd to the volume of the first server, while no server runs (docs/kubernetes.md). It only
 # reads the etcd. Set the image and the etcd's address first.
 apiVersion: batch/v1
 kind: Job

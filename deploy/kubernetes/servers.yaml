@@ -1,10 +1,13 @@
-# The servers keep the store themselves. If yours have used an outside etcd so far, first read "If your cluster has an outside
-# etcd" in docs/deployment.md.
+# Generated from deploy/helm by .ci/manifests.py.
+# The servers keep the store themselves. If yours have used an outside etcd so far, first read "If your cluster has an
+# outside etcd" in docs/kubernetes.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: dkron-server
-  labels: &labels {app.kubernetes.io/name: dkron, app.kubernetes.io/component: server}
+  labels:
+    app.kubernetes.io/name: dkron
+    app.kubernetes.io/component: server
 spec:
   serviceName: dkron-servers
   replicas: 3
@@ -13,7 +16,7 @@ spec:
   # Replace one at a time. A server is only ready once it votes again, so the store keeps its majority.
   updateStrategy: {type: RollingUpdate}
   selector:
-    matchLabels: *labels
+    matchLabels: {app.kubernetes.io/name: dkron, app.kubernetes.io/component: server}
   template:
     metadata:
       labels:
@@ -21,8 +24,8 @@ spec:
         app.kubernetes.io/component: server
         job: dkron # Prometheus copies it to the metrics, where deploy/prometheus/alerts.yml expects it
       annotations:
-        prometheus.io/scrape: "true"
         prometheus.io/port: "8947"
+        prometheus.io/scrape: "true"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -40,11 +43,15 @@ spec:
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
-                  matchLabels: *labels
+                  matchLabels: {app.kubernetes.io/name: dkron, app.kubernetes.io/component: server}
       initContainers:
         # A new volume belongs to root.
         - name: own-data
           image: dkronpy
+          resources:
+            requests:
+              cpu: 250m
+              memory: 512Mi
           command: [install, --directory, --owner=8946, --group=8946, --mode=0700, /var/lib/dkron]
           securityContext:
             runAsNonRoot: false
@@ -56,6 +63,10 @@ spec:
         # Keeps a cluster that had an outside store from starting empty. The other servers wait for the first.
         - name: check-volume
           image: dkronpy
+          resources:
+            requests:
+              cpu: 250m
+              memory: 512Mi
           command: [sh, -c, "case $POD_NAME in *-0) check-volume /var/lib/dkron ;; esac"]
           env:
             - name: POD_NAME
@@ -69,40 +80,15 @@ spec:
       containers:
         - name: dkron
           image: dkronpy
+          resources:
+            requests:
+              cpu: 250m
+              memory: 512Mi
           args: [agent]
-          env:
-            - name: DKRON_NODE_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: POD_IP
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - {name: DKRON_SERVER, value: "true"}
-            - {name: DKRON_BOOTSTRAP_EXPECT, value: "3"}
-            - {name: DKRON_BIND_ADDR, value: "0.0.0.0"}
-            - {name: DKRON_ADVERTISE_ADDR, value: "$(POD_IP)"}
-            - {name: DKRON_HTTP_ADDR, value: "0.0.0.0:8080"}
-            - {name: DKRON_HTTP_TOKEN_FILE, value: /etc/dkron-tokens/tokens}
-            # Annotations can't carry a token, so every pod may read the metrics on this port. No Service leads to it.
-            - {name: DKRON_METRICS_ADDR, value: "0.0.0.0:8947"}
-            # The alerts about single jobs need "true", which shows their names. See "Prometheus" in docs/deployment.md.
-            - {name: DKRON_METRICS_ADDR_JOBS, value: "false"}
-            - {name: DKRON_RETRY_JOIN, value: dkron-servers}
-            - {name: DKRON_RETRY_INTERVAL, value: 5s}
-            - {name: DKRON_LOG_FORMAT, value: json}
-            - name: DKRON_ENCRYPT
-              valueFrom: {secretKeyRef: {name: dkron, key: encrypt}}
-          ports:
-            - {name: http, containerPort: 8080}
-            - {name: metrics, containerPort: 8947}
-            - {name: gossip-tcp, containerPort: 8946, protocol: TCP}
-            - {name: gossip-udp, containerPort: 8946, protocol: UDP}
-            - {name: rpc, containerPort: 6868}
-            - {name: etcd, containerPort: 7868}
-          # No probe fails when a running server loses the store: it still answers reads, and a restart would only end runs.
-          readinessProbe:
-            # With DKRON_HTTP_CERT_FILE, add `scheme: HTTPS`. With DKRON_HTTP_CLIENT_CA_FILE, ask /hello on the port rpc.
-            httpGet: {path: /readiness, port: http}
-            periodSeconds: 5
-            timeoutSeconds: 3
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          # Every node answers /hello on its RPC port.
           startupProbe:
             httpGet: {path: /hello, port: rpc}
             periodSeconds: 2
@@ -112,18 +98,46 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
-          resources:
-            requests: {cpu: 250m, memory: 512Mi}
+          # No probe fails when a running server loses the store: it still answers reads, and a restart would only end runs.
+          readinessProbe:
+            # With DKRON_HTTP_CERT_FILE, it needs `scheme: HTTPS`. With DKRON_HTTP_CLIENT_CA_FILE, it can only ask /hello on rpc.
+            httpGet: {path: /readiness, port: http}
+            periodSeconds: 5
+            timeoutSeconds: 3
+          env:
+            - name: DKRON_NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: DKRON_SERVER, value: "true"}
+            - {name: DKRON_BOOTSTRAP_EXPECT, value: "3"}
+            - {name: DKRON_HTTP_ADDR, value: "0.0.0.0:8080"}
+            - {name: DKRON_HTTP_TOKEN_FILE, value: /etc/dkron-tokens/tokens}
+            # Annotations can't carry a token, so every pod may read the metrics on this port. No Service leads to it.
+            - {name: DKRON_METRICS_ADDR, value: "0.0.0.0:8947"}
+            # The alerts about single jobs need "true", which shows their names. See "Prometheus" in docs/kubernetes.md.
+            - {name: DKRON_METRICS_ADDR_JOBS, value: "false"}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: DKRON_BIND_ADDR, value: "0.0.0.0"}
+            - {name: DKRON_ADVERTISE_ADDR, value: "$(POD_IP)"}
+            - {name: DKRON_RETRY_JOIN, value: dkron-servers}
+            - name: DKRON_ENCRYPT
+              valueFrom: {secretKeyRef: {name: "dkron", key: encrypt}}
+            - {name: "DKRON_LOG_FORMAT", value: "json"}
+            - {name: "DKRON_RETRY_INTERVAL", value: "5s"}
+          ports:
+            - {name: http, containerPort: 8080}
+            - {name: metrics, containerPort: 8947}
+            - {name: gossip-tcp, containerPort: 8946, protocol: TCP}
+            - {name: gossip-udp, containerPort: 8946, protocol: UDP}
+            - {name: rpc, containerPort: 6868}
+            - {name: etcd, containerPort: 7868}
           volumeMounts:
             - {name: data, mountPath: /var/lib/dkron}
             - {name: tokens, mountPath: /etc/dkron-tokens, readOnly: true}
       volumes:
         - name: tokens
           secret:
-            secretName: dkron
+            secretName: "dkron"
             defaultMode: 0440
             items: [{key: tokens, path: tokens}]
   volumeClaimTemplates:
@@ -140,6 +154,8 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: dkron-server
+  labels:
+    app.kubernetes.io/name: dkron
 spec:
   maxUnavailable: 1
   selector:

@@ -1,9 +1,11 @@
+# Generated from deploy/helm by .ci/manifests.py.
 # The API. Any server answers reads and writes.
 apiVersion: v1
 kind: Service
 metadata:
   name: dkron
-  labels: {app.kubernetes.io/name: dkron}
+  labels:
+    app.kubernetes.io/name: dkron
 spec:
   selector: {app.kubernetes.io/name: dkron, app.kubernetes.io/component: server}
   ports:
@@ -14,7 +16,8 @@ apiVersion: v1
 kind: Service
 metadata:
   name: dkron-servers
-  labels: {app.kubernetes.io/name: dkron}
+  labels:
+    app.kubernetes.io/name: dkron
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

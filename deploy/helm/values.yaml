@@ -1,0 +1,81 @@
+# docs/kubernetes.md has examples.
+
+image:
+  # Required: where you have pushed the image of deploy/docker/Dockerfile.
+  repository: ""
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: ""
+imagePullSecrets: []
+
+# A Secret with the keys `encrypt` and `tokens`. Without it, the chart creates one at the first installation.
+# Set it for `helm template` and Argo CD: they can't see the cluster, and would make a new key each time.
+existingSecret: ""
+
+store:
+  # embedded, which the servers keep themselves, or one that you run: etcd, consul, zookeeper, redis or dynamodb.
+  backend: embedded
+  # The addresses of a store that you run, such as etcd:2379.
+  machines: []
+
+tls:
+  # A Secret with tls.crt and tls.key, for HTTPS on the API.
+  httpSecret: ""
+  # A Secret with tls.crt, tls.key and ca.crt, for TLS between nodes.
+  rpcSecret: ""
+
+# The Service of the API and the dashboard.
+service:
+  type: ClusterIP
+  annotations: {}
+
+metrics:
+  # Serve metrics on port 8947 without a token, and annotate the pods for Prometheus.
+  enabled: true
+  # Include those of single jobs, which shows their names to every pod.
+  jobs: false
+
+# What agents may do in Kubernetes. The namespaces must exist.
+rbac:
+  # Where they may run Jobs, for the executor `kubernetes`.
+  jobNamespaces: []
+  # Where they may watch and switch CronJobs, while these move to dkronpy.
+  cronJobNamespaces: []
+
+servers:
+  # Three survive the loss of one.
+  replicas: 3
+  # For etcd's file (up to 4 GB), 12 snapshots and the whole history. Kubernetes rejects later changes of both values.
+  persistence:
+    size: 10Gi
+    storageClass: ""
+  # An account of your own, for example with a cloud's role.
+  serviceAccountName: ""
+  # The settings of docs/configuration.md, and other variables. A value can also be {secretKeyRef: {name: NAME, key: KEY}}.
+  env:
+    DKRON_LOG_FORMAT: json
+    DKRON_RETRY_INTERVAL: 5s
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  volumes: []
+  volumeMounts: []
+
+# One on each machine. Without them, the servers run all jobs.
+agents:
+  enabled: true
+  # An account of your own. Without it, the chart creates one if `rbac` names a namespace.
+  serviceAccountName: ""
+  env:
+    DKRON_LOG_FORMAT: json
+    DKRON_RETRY_INTERVAL: 5s
+    DKRON_TAG: role=worker
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  volumes: []
+  volumeMounts: []
