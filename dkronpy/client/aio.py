@@ -725,6 +725,14 @@ class AsyncClient:
         """Return how to start another server, or an `agent` that only runs jobs. It includes the cluster's key."""
         return await self._request("GET", "/v1/join-command", query={"agent": "true"} if agent else {})
 
+    async def create_join_command(
+        self, *, agent: bool = False, service: bool | None = None, ttl: str = ""
+    ) -> shapes.JoinCommand:
+        """Return how to install another node as a `service`, with a join token that works for `ttl`, such as `1h`.
+        By default, a server that `dkron service install` has not set up answers as for `join_command`."""
+        body = {"agent": agent, "service": service, **({"ttl": ttl} if ttl else {})}
+        return await self._request("POST", "/v1/join-command", body=body)
+
     async def untagged(self) -> shapes.Untagged:
         """Return the jobs that run more than once when a cluster of one node grows, because they have no tags."""
         return await self._request("GET", "/v1/untagged")
