@@ -43,7 +43,7 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import scalar_text
 from dkronpy.core.values.units import TimeNs, parse_bytes
 from dkronpy.storage.catalog.job_names import renamed_job_hint
-from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, inherit_shadow
 from dkronpy.storage.catalog.writing import JobError
 
@@ -73,13 +73,14 @@ def validate_job(
     members: Callable[[], Iterable[Member]] = tuple,
     restoring: bool = False,
     dkron_notes: list[tuple[str, str]] | None = None,
+    unchecked: Container[str] = (),
 ) -> Job:
     """Return the job that a decoded JSON object describes. Raises SpecError with every problem.
 
     `old` is the stored job of that name. Its unchanged schedule, executor options and processors are not checked again,
     and it supplies a missing field `shadow` and the values for placeholders of secrets. If `calendars`, `channels` or
     `secrets` are given, the job may only name these. `parents` returns the errors in the job's parents. `members`
-    returns the nodes, whose servers must all support the job's fields.
+    returns the nodes, whose servers must all support the job's fields. The options in `unchecked` may have any text.
 
     With `dkron_notes`, a request that Dkron would accept is amended, and the amendments are added to that list. Then
     only the processors of packages must be valid, and the executor only if the job has options for it. When `restoring`
@@ -92,7 +93,7 @@ def validate_job(
         data, amendments = amend_dkron_job(lowercase_keys(data), stored=restoring)
     if isinstance(data, dict) and find_marker_fields(data):
         data = data if old is None else restore_hidden_options(data, old)
-        if lost := [(field, NOTHING_HIDDEN_MESSAGE) for field in find_marker_fields(data)]:
+        if lost := [(field, NOTHING_HIDDEN_MESSAGE) for field in find_marker_fields(data) if field not in unchecked]:
             raise SpecError(lost)
     data, unreadable = _with_offsets(data)
 
@@ -121,7 +122,7 @@ def validate_job(
             except ValueError as error:
                 yield f"tags.{tag}", str(error)
 
-    job = parse_job(data, find_errors)
+    job = parse_job(data, lambda job: (error for error in find_errors(job) if error[0] not in unchecked))
     if len(msgspec.json.encode(job)) > MAX_JOB_BYTES:
         raise SpecError([("", f"the job is too large: at most {MAX_JOB_BYTES} bytes are allowed")])
     if dkron_notes is not None:
@@ -310,7 +311,7 @@ _BATCH_JOBS: Final = 64
 
 def order_in_batches(
     jobs: Mapping[str, Job],
-    mirror: Mirror,
+    mirror: Mirror | None,
     path: Callable[[str], str] = str,
     coming: Container[str] = (),
     sees: Callable[[str, str], bool] = lambda _job, _parent: True,
@@ -320,8 +321,8 @@ def order_in_batches(
 
     `path` returns a job's position in the request, for errors. Jobs that are `coming` count as stored. A parent that
     `sees(job, parent)` hides from the author counts as missing. Raises SpecError if parents are missing, too many, or
-    form a loop."""
-    stored = mirror.jobs
+    form a loop. Without a `mirror`, no parent counts as missing."""
+    stored = mirror.jobs if mirror else dict[str, Versioned[Job]]()
 
     def parents(name: str) -> tuple[str, ...]:
         if name in jobs:
@@ -333,13 +334,14 @@ def order_in_batches(
 
     errors: list[tuple[str, str]] = []
     dependents = Counter(parent for job in jobs.values() for parent in job.parents)
-    dependents.update({parent: len(mirror.dependents.get(parent, set()) - jobs.keys()) for parent in dependents})
+    if mirror:
+        dependents.update({parent: len(mirror.dependents.get(parent, set()) - jobs.keys()) for parent in dependents})
     crowded = {parent: count for parent, count in dependents.items() if count > MAX_DEPENDENTS}
     try:
         layers = topological_layers({name: parents(name) for name in jobs})
         for name, job in jobs.items():
             for parent in job.parents:
-                if not (parent in jobs or (parent in stored and sees(name, parent)) or parent in coming):
+                if mirror and not (parent in jobs or (parent in stored and sees(name, parent)) or parent in coming):
                     renamed = renamed_job_hint(mirror, parent, functools.partial(sees, name))
                     text = renamed or f"there is no job {parent!r}, neither here nor on the server"
                     errors.append((field(name), text))
