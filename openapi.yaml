@@ -363,7 +363,8 @@ paths:
         that `GET /v1/jobs` adds to a job are ignored. A dry run also works with a token that only allows reading.
       parameters:
       - name: preview
-        description: In a dry run, don't record the jobs that roles refuse. For forms that check a job while it is typed.
+        description: In a dry run, don't record the jobs that roles refuse, and don't compare jobs with the nodes' tags or with other
+          jobs. For forms that check a job while it is typed.
         in: query
         schema: {type: boolean}
       requestBody:
@@ -377,6 +378,7 @@ paths:
                 jobs:
                   type: array
                   items: {$ref: '#/components/schemas/JobDefinition'}
+                  description: 'A job with `renamed_from: OLD` takes the place of the job OLD, with its history.'
                 dry_run: {type: boolean, nullable: true, default: false, description: Only return what would change.}
                 calendars:
                   type: object
@@ -394,6 +396,16 @@ paths:
                   items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
                   nullable: true
                   description: With `dry_run`, names of secrets that you will create before the jobs. Your roles must cover them.
+                strict: {type: boolean, nullable: true, default: false, description: 'Treat warnings, and jobs that would be refused,
+                    as errors.'}
+                applied_set: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', nullable: true, description: The name
+                    of the set to which the jobs belong from now on.}
+                prune: {type: boolean, nullable: true, default: false, description: 'Disable the set''s other jobs, once all jobs are
+                    written.'}
+                delete: {type: boolean, nullable: true, default: false, description: 'With `prune`, delete them with their history instead,
+                    also those that were pruned earlier.'}
+                force: {type: boolean, nullable: true, default: false, description: 'With `prune`, go on even if it removes most of the
+                    set, or disables the parent of a job that stays.'}
               additionalProperties: false
       responses:
         '200':
@@ -7233,7 +7245,7 @@ components:
         name: {type: string}
         action:
           type: string
-          enum: [created, changed, unchanged, conflict, refused, failed]
+          enum: [created, changed, renamed, pruned, deleted, unchanged, conflict, refused, failed]
           description: '`conflict`: someone else has changed the job in the meantime. `refused`: it can''t be written, for example because
             it comes from a directory. `failed`: the store is unavailable, so try again.'
         changes:
@@ -7255,6 +7267,10 @@ components:
           allOf:
           - {$ref: '#/components/schemas/Placement'}
           description: Where the job runs, unless it is disabled or was not written.
+        notes:
+          type: array
+          items: {type: string}
+          description: What else its new name changes.
     Backfill:
       type: object
       description: A job's newest backfill and its progress.

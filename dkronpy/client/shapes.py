@@ -57,7 +57,7 @@ class Applied(TypedDict):
     action: str
     """`conflict`: someone else has changed the job in the meantime. `refused`: it can't be written, for example because
     it comes from a directory. `failed`: the store is unavailable, so try again. Values: `created`, `changed`,
-    `unchanged`, `conflict`, `refused`, `failed`."""
+    `renamed`, `pruned`, `deleted`, `unchanged`, `conflict`, `refused`, `failed`."""
     changes: list[dict[str, Any]]
     """The fields that differ, or those of a new job that are not the default."""
     fires: NotRequired[dict[str, list[Fire]]]
@@ -68,6 +68,8 @@ class Applied(TypedDict):
     """Likely mistakes in the job, each with the fix."""
     placement: NotRequired[Placement]
     """Where the job runs, unless it is disabled or was not written."""
+    notes: NotRequired[list[str]]
+    """What else its new name changes."""
 
 
 class Backfill(_BackfillKeywords):

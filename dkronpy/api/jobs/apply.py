@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Mapping, Sequence, Set
-from dataclasses import dataclass
+from collections.abc import Callable, Container, Generator, Mapping, Sequence, Set
+from contextlib import contextmanager
 from functools import partial
 from operator import attrgetter
-from typing import Annotated, Any, Final, Literal, NamedTuple
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from aiohttp.web import Request, StreamResponse
@@ -15,16 +15,17 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from dkronpy.api.base.access import Visibility, author_of, caller, forbidden
-from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.context import ApiContext, CallerScope
 from dkronpy.api.base.describe import JsonObject, MediaTypes, array_of, schema_ref
 from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import ExistingJob, InBody
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import decode, read_body
-from dkronpy.api.base.responses import FieldErrorSchema, encode, to_problem
+from dkronpy.api.base.responses import FieldErrorSchema, HttpError, encode, invalid, to_problem
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS
-from dkronpy.api.jobs import validation
+from dkronpy.api.jobs import apply_plan, validation
+from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
 from dkronpy.api.jobs.placement import Placements, PlacementSchema, refusal_warnings
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
@@ -34,6 +35,7 @@ from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevisi
 from dkronpy.core.model.job import TIMING_FIELDS, Job
 from dkronpy.core.model.requests import ApplyRequest
 from dkronpy.core.model.unknown_fields import find_unknown_fields
+from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
 from dkronpy.core.planner.timing.calendars import prepare_calendar
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
@@ -53,7 +55,6 @@ _SHOWN_FIRES: Final = 3
 _JOB_DEFAULTS: Final = Job(name="").to_document()
 _KNOWN_FIELDS: Final = frozenset((*JOB_FIELDS, "renamed_from"))
 _timing_fields: Final = attrgetter(*TIMING_FIELDS)
-_Action = Literal["created", "changed", "unchanged", "conflict", "refused", "failed"]
 
 
 class FieldChangeSchema(msgspec.Struct, frozen=True):
@@ -72,7 +73,7 @@ class AppliedSchema(msgspec.Struct, frozen=True):
 
     kind: Literal["job"]
     name: str
-    action: _Action
+    action: ApplyAction
     """`conflict`: someone else has changed the job in the meantime. `refused`: it can't be written, for example because
     it comes from a directory. `failed`: the store is unavailable, so try again."""
     changes: list[FieldChangeSchema]
@@ -85,19 +86,8 @@ class AppliedSchema(msgspec.Struct, frozen=True):
     """Likely mistakes in the job, each with the fix."""
     placement: PlacementSchema | UnsetType
     """Where the job runs, unless it is disabled or was not written."""
-
-
-@dataclass(slots=True)
-class _JobPlan:
-    """What happens to one job of the request."""
-
-    job: Job
-    stored: Versioned[Job] | None
-    warnings: list[FieldErrorSchema]
-    action: _Action
-    problem: str = ""
-    forbidden: bool = False
-    """Whether the job is refused because of the caller's roles."""
+    notes: list[str] | UnsetType
+    """What else its new name changes."""
 
 
 async def read_bulk_json(request: Request) -> Any:
@@ -128,7 +118,14 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         fields that `GET /v1/jobs` adds to a job are ignored. A dry run also works with a token that only allows
         reading.
 
-        preview: In a dry run, don't record the jobs that roles refuse. For forms that check a job while it is typed.
+        preview: In a dry run, don't record the jobs that roles refuse, and don't compare jobs with the nodes' tags or
+            with other jobs. For forms that check a job while it is typed.
+        jobs: A job with `renamed_from: OLD` takes the place of the job OLD, with its history.
+        strict: Treat warnings, and jobs that would be refused, as errors.
+        applied_set: The name of the set to which the jobs belong from now on.
+        prune: Disable the set's other jobs, once all jobs are written.
+        delete: With `prune`, delete them with their history instead, also those that were pruned earlier.
+        force: With `prune`, go on even if it removes most of the set, or disables the parent of a job that stays.
         dry_run: Only return what would change.
         calendars: With `dry_run`, calendars that you will create before the jobs, by name. As in `PUT
             /v1/calendars/{calendar}`.
@@ -137,6 +134,31 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         200: What happened to each job. The server sends it while it writes the jobs."""
         if not (body.dry_run or caller(request).access.allows(Permission.EDIT)):
             raise forbidden(Permission.EDIT)
+        if body.applied_set and (
+            names := validation.find_outdated_servers(self._cluster.members(), RELEASES_UP_TO_0_3)
+        ):
+            raise invalid("applied_set", f"servers of an earlier release don't know sets: upgrade {', '.join(names)}")
+        placements = Placements(self._services, self._context.scope(request).members)
+        batches = await self._plan(request, body, placements, preview=body.dry_run and preview)
+        exclusions = await preview_exclusions(self._context, body.calendars) if body.dry_run else None
+        # The response is sent in parts while the jobs are written, so that clients and proxies don't time out.
+        response = StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
+        await self._context.streams.begin(request, response)
+        separator = b"["
+        problems: dict[ApplyAction, str] = {}
+        for batch in batches:
+            writes = _choose_writes(batch, problems)
+            if not body.dry_run:
+                await self._write(request, writes)
+            problems |= {plan.action: plan.problem for plan in batch if plan.problem}
+            rows = [encode(self._describe(plan, exclusions, placements)) for plan in batch]
+            await response.write(separator + b",".join(rows))
+            separator = b","
+            await asyncio.sleep(0)
+        await response.write(b"]" if batches else b"[]")
+        return response
+
+    async def _validate(self, request: Request, body: ApplyRequest) -> tuple[dict[str, JobPlan], list[list[str]]]:
         permission = Permission.VIEW if body.dry_run else Permission.EDIT
         for name in body.secrets:
             check_secret_access(request, name, permission)
@@ -144,76 +166,75 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         visibility = self._visibility_of(request)
         calendars = self._context.calendars.keys() | body.calendars.keys()
         channels = self._context.scope_of(visibility).possible_channels({*self._context.channels, *body.channels})
-        checked, parts = await validate_jobs(self._context, visibility, body.jobs, calendars, channels, secrets)
-        jobs = cooperatively(checked.items(), _JOBS_PER_TURN)
-        plans = {name: self._plan(requested, visibility) async for name, requested in jobs}
-        placements = Placements(self._services, self._context.scope_of(visibility).members)
-        if not preview:
-            async for plan in cooperatively(plans.values()):
+        return await validate_jobs(self._context, visibility, body.jobs, calendars, channels, secrets)
+
+    async def _plan(
+        self, request: Request, body: ApplyRequest, placements: Placements, *, preview: bool
+    ) -> list[list[JobPlan]]:
+        """Return what to do, in batches to be written one after the other. Raises SpecError."""
+        visibility = self._visibility_of(request)
+        scope = self._context.scope_of(visibility)
+        # Copied first, so that a job that somebody applies in the meantime is not pruned.
+        others: dict[str, Versioned[Job]] = {} if preview and not body.prune else {**visibility.jobs}
+        plans, batches = await self._validate(request, body)
+        for name, plan in plans.items():
+            others.pop(plan.former_name or name, None)
+        async for plan in cooperatively(plans.values(), _JOBS_PER_TURN):
+            _choose_action(plan, body.applied_set)
+            self._check_allowed(request, scope, plan, audited=not preview)
+            apply_plan.warn_about_sets(plan, others)
+            if not preview:
                 plan.warnings += [FieldErrorSchema(*each) for each in placements.warnings(plan.job)]
-        # Refusals in dry runs are audited, too, because commands begin with a dry run and stop if it fails.
-        if not (body.dry_run and preview):
-            for name in (name for name, plan in plans.items() if plan.forbidden):
+        await apply_plan.warn_about_lookalikes(plans, others)
+        removals: dict[str, JobPlan] = {}
+        if body.prune:
+            removals = apply_plan.plan_removals(body, others)
+            if errors := [*apply_plan.find_removal_errors(body, plans, removals, self._mirror, visibility)]:
+                raise SpecError([("prune", error) for error in errors[: validation.MAX_ERRORS]])
+            async for plan in cooperatively(removals.values(), _JOBS_PER_TURN):
+                self._check_allowed(request, scope, plan, audited=not preview)
+            # Dependents go first, because a parent can't be deleted before them.
+            batches += reversed(validation.order_in_batches({name: plan.job for name, plan in removals.items()}, None))
+        if body.strict:
+            apply_plan.require_no_warnings(plans, removals)
+        return [[plans.get(name) or removals[name] for name in names] for names in batches]
+
+    def _check_allowed(self, request: Request, scope: CallerScope, plan: JobPlan, *, audited: bool) -> None:
+        """Refuse what the caller can't do. The limits of roles are not checked for a caller who may only read."""
+        name = plan.job.name
+        writes = plan.action != "unchanged" and caller(request).access.allows(Permission.EDIT)
+        if writes and (errors := scope.refusals(get_job_definition(self._mirror, name), plan.job)):
+            plan.give_up("refused", str(SpecError([*errors])))
+            # Refusals in dry runs are audited, too, because commands begin with a dry run and stop if it fails.
+            if audited:
                 self._auditor.record(author_of(request), AuditAction.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
-        exclusions = await preview_exclusions(self._context, body.calendars) if body.dry_run else None
-        # The response is sent in parts while the jobs are written, so that clients and proxies don't time out.
-        response = StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
-        await self._context.streams.begin(request, response)
-        separator = b"["
-        failure = ""
-        for names in parts:
-            part = [plans[name] for name in names]
-            if exclusions is None:
-                failure = await self._write(part, author_of(request), failure)
-            rows = [encode(self._describe(plan, exclusions, placements)) for plan in part]
-            await response.write(separator + b",".join(rows))
-            separator = b","
-            await asyncio.sleep(0)
-        await response.write(b"]" if parts else b"[]")
-        return response
 
-    def _plan(self, requested: RequestedJob, visibility: Visibility) -> _JobPlan:
-        """Return what to do with a job. The limits of roles are not checked for a caller who may only read."""
-        job, current, warnings = requested
-        action, reason = _choose_action(job, current)
-        if action != "unchanged" and visibility.access.allows(Permission.EDIT):
-            errors = self._context.scope_of(visibility).refusals(get_job_definition(self._mirror, job.name), job)
-            if errors:
-                return _JobPlan(job, current, warnings, "refused", str(SpecError([*errors])), forbidden=True)
-        return _JobPlan(job, current, warnings, action, reason)
+    async def _write(self, request: Request, plans: Sequence[JobPlan]) -> None:
+        await asyncio.gather(*(self._commit(request, plan) for plan in plans if not plan.problem))
 
-    async def _write(self, plans: Sequence[_JobPlan], author: str, failure: str) -> str:
-        """Write the jobs that differ, unless `failure` says that the store was unavailable for an earlier write. Return
-        that or a new failure, or an empty text."""
-        different = [plan for plan in plans if plan.action in ("created", "changed")]
-        if failure:
-            for plan in different:
-                plan.action = "failed"
-                plan.problem = failure
-        else:
-            await asyncio.gather(*(self._put(plan, author) for plan in different))
-        return next((plan.problem for plan in different if plan.action == "failed"), failure)
+    async def _commit(self, request: Request, plan: JobPlan) -> None:
+        author = author_of(request)
+        expect = 0 if plan.stored is None else plan.stored.revision
+        with _noting_errors(plan):
+            if plan.action == "deleted":
+                sees = self._visibility_of(request).sees
+                await self._catalog.jobs.delete(plan.job.name, by=author, expect=expect, can_see=sees)
+            else:
+                await self._catalog.jobs.put(plan.job, by=author, expect=expect)
 
-    async def _put(self, plan: _JobPlan, author: str) -> None:
-        try:
-            await self._catalog.jobs.put(plan.job, by=author, expect=0 if plan.stored is None else plan.stored.revision)
-        except EditConflictError:
-            plan.action = "conflict"
-            plan.problem = "someone else changed it in the meantime; apply again"
-        except (JobError, StoreError) as error:
-            refusal = to_problem(error)
-            plan.action = "failed" if refusal.status == 503 else "refused"
-            plan.problem = "; ".join(f"{each.field}: {each.message}" for each in refusal.errors) or refusal.detail
-
-    def _describe(self, plan: _JobPlan, exclusions: Exclusions | None, placements: Placements) -> AppliedSchema:
+    def _describe(self, plan: JobPlan, exclusions: Exclusions | None, placements: Placements) -> AppliedSchema:
         """Return the result for a job. With `exclusions`, include the next fires if its schedule changes."""
         name = plan.job.name
         old = None if plan.stored is None else plan.stored.value
         changes: list[FieldChangeSchema] = []
-        if plan.action != "unchanged":
+        if plan.action not in ("unchanged", "deleted"):
             before = None if old is None else old.to_document()
             different = diff_documents(before, plan.job.to_document(old), {**_JOB_DEFAULTS, "name": name})
             changes = [FieldChangeSchema(**change) for change in different]
+            if old is not None and plan.job.applied_set not in ("", old.applied_set):
+                changes.append(FieldChangeSchema("applied_set", old.applied_set, plan.job.applied_set))
+            if plan.former_name:
+                changes.insert(0, FieldChangeSchema("name", plan.former_name, name))
         fires: dict[str, list[FireSchema]] | UnsetType = UNSET
         if exclusions is not None and changes and (old and _timing(old)) != _timing(plan.job):
             versions = (("old", old, self._context.exclusions), ("new", plan.job, exclusions))
@@ -223,17 +244,34 @@ class ApplyRoutes(ContextResource, tag="jobs"):
                 if job is not None and _timing(job) and (schedule := readable_schedule(job)) is not None
             }
         placement = UNSET if plan.problem or plan.job.disabled else placements.describe(plan.job)
+        problem = plan.problem or UNSET
+        notes = [*plan.notes] or UNSET
         return AppliedSchema(
-            "job", name, plan.action, changes, fires, plan.problem or UNSET, plan.warnings or UNSET, placement
+            "job", name, plan.action, changes, fires, problem, plan.warnings or UNSET, placement, notes
         )
 
 
-class RequestedJob(NamedTuple):
-    """A job of a request, the stored job of that name if the caller may see it, and warnings."""
+def _choose_writes(batch: Sequence[JobPlan], problems: Mapping[ApplyAction, str]) -> list[JobPlan]:
+    """Return the plans to carry out, and give up those that the `problems` of earlier batches rule out."""
+    writes = [plan for plan in batch if plan.action != "unchanged" and not plan.problem]
+    for plan in writes:
+        if "failed" in problems:
+            plan.give_up("failed", problems["failed"])
+        elif problems and plan.job.pruned:  # The job that replaces it may be missing.
+            plan.give_up("refused", "it is not pruned until the other jobs can be written")
+    return [plan for plan in writes if not plan.problem]
 
-    job: Job
-    stored: Versioned[Job] | None
-    warnings: list[FieldErrorSchema]
+
+@contextmanager
+def _noting_errors(plan: JobPlan) -> Generator[None]:
+    try:
+        yield
+    except EditConflictError:
+        plan.give_up("conflict", "someone else changed it in the meantime; apply again")
+    except (HttpError, JobError, StoreError) as error:
+        refusal = to_problem(error)
+        problem = "; ".join(f"{each.field}: {each.message}" for each in refusal.errors) or refusal.detail
+        plan.give_up("failed" if refusal.status == 503 else "refused", problem)
 
 
 async def validate_jobs(
@@ -243,7 +281,7 @@ async def validate_jobs(
     calendars: Set[str],
     channels: Container[str] | None = None,
     secrets: Set[str] | None = None,
-) -> tuple[dict[str, RequestedJob], list[list[str]]]:
+) -> tuple[dict[str, JobPlan], list[list[str]]]:
     """Return the validated jobs of a request by name, and their names as `order_in_batches` returns them. The jobs may
     only name these `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
     now = context.services.now()
@@ -256,7 +294,7 @@ async def validate_jobs(
         return visibility.mark_private_parents(validate(data, old=old))
 
     node_warnings = refusal_warnings(context.services)
-    checked: dict[str, RequestedJob] = {}
+    checked: dict[str, JobPlan] = {}
     indexes: dict[str, int] = {}
     errors: list[tuple[str, str]] = []
     async for index, data in cooperatively(enumerate(documents), _JOBS_PER_TURN):
@@ -268,8 +306,9 @@ async def validate_jobs(
         stored = visibility.jobs.get(name)
         try:
             job, warnings = check_job(data, None if stored is None else stored.value, check)
-            warnings += [FieldErrorSchema(*each) for each in node_warnings(job)]
-            checked[name] = RequestedJob(job, stored, warnings)
+            plan = checked[name] = JobPlan(job, stored, warnings)
+            for warning in node_warnings(job):
+                plan.warn(*warning)
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
         if len(errors) >= validation.MAX_ERRORS:
@@ -317,6 +356,7 @@ def check_job(data: object, old: Job | None, check: Callable[..., Job]) -> tuple
         raise SpecError(errors + [(field, what) for field, what in error.errors if field not in fields]) from None
     if errors:
         raise SpecError(errors)
+    tolerated = [(field, message) for field, message in tolerated if field not in job.intended]
     return job, [FieldErrorSchema(field, message) for field, message in (*tolerated, *validation.find_warnings(job))]
 
 
@@ -329,15 +369,26 @@ def _has_option(job: Job, path: str) -> bool:
     return table == "executor_config" and option in job.executor_config
 
 
-def _choose_action(job: Job, stored: Versioned[Job] | None) -> tuple[_Action, str]:
-    """Return what to do with a job, and why it can't be done."""
-    if stored is None:
-        return "created", ""
-    old = stored.value
+def _choose_action(plan: JobPlan, applied_set: str | None) -> None:
+    """Decide what to do with a job, and add it to the set unless a directory defines it."""
+    old = None if plan.stored is None else plan.stored.value
+    if applied_set and not (old and old.source):
+        plan.job = replace(plan.job, applied_set=applied_set)
+    if old is None:
+        plan.action = "created"
+    elif not plan.former_name and _is_same(plan.job, old):
+        plan.action = "unchanged"
+    elif old.source:
+        plan.give_up("refused", str(OwnedByDirectoryError.job(old)))
+    else:
+        plan.action = "renamed" if plan.former_name else "changed"
+
+
+def _is_same(job: Job, old: Job) -> bool:
+    if job.applied_set and (old.pruned or old.applied_set != job.applied_set):
+        return False
     comparable = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
-    if comparable == old or job.to_document(old) == old.to_document():
-        return "unchanged", ""
-    return ("refused", str(OwnedByDirectoryError.job(old))) if old.source else ("changed", "")
+    return comparable == old or job.to_document(old) == old.to_document()
 
 
 def _timing(job: Job) -> tuple[object, ...]:

@@ -31,11 +31,13 @@ def note_disabled(context: CommandContext, job: str) -> None:
 
 
 def note_disabled_by_changes(context: CommandContext, rows: Iterable[Mapping[str, Any]]) -> None:
-    """Call `note_disabled` for the jobs that these results of `Client.apply` have disabled."""
+    """Tell of the runs of the jobs that these results of `Client.apply` have disabled or deleted."""
     for row in rows:
-        is_changed_job = row["kind"] == "job" and row["action"] == "changed"
+        is_changed_job = row["kind"] == "job" and row["action"] in ("changed", "renamed", "pruned")
         if is_changed_job and any(change["field"] == "disabled" and change["new"] for change in row["changes"]):
             note_disabled(context, row["name"])
+        elif row["action"] == "deleted":
+            note_deleted(context, row["name"])
 
 
 def _fetch(context: CommandContext, job: str, read: Callable[[], Iterable[Execution]]) -> list[Execution]:

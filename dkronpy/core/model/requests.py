@@ -65,8 +65,17 @@ class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
     calendars: Annotated[dict[Name, Any], Field(max_length=MAX_MAP_ENTRIES)] = {}
     channels: List[Name] = ()
     secrets: List[Name] = ()
+    strict: bool = False
+    applied_set: Name | None = None
+    prune: bool = False
+    delete: bool = False
+    force: bool = False
 
     def check(self) -> None:
+        if self.prune and not self.applied_set:
+            raise ValueError("prune needs applied_set, because it only removes the jobs of that set")
+        if (self.delete or self.force) and not self.prune:
+            raise ValueError("delete and force are only for prune")
         if (self.calendars or self.channels or self.secrets) and not self.dry_run:
             raise ValueError("calendars, channels and secrets are only for dry_run: write them before the jobs")
 

@@ -43,6 +43,8 @@ def print_changes(context: CommandContext, rows: Sequence[Mapping[str, Any]], *,
                 for text, style in format_diff(row):
                     output.print_line(text, style)
     for row in rows:
+        for note in row.get("notes", ()):
+            context.warn(f"{_format_label(row)}: {note}")
         if "problem" in row:
             context.warn(f"{_format_label(row)}: {row['problem']}")
     warnings = [(_format_label(row), warning) for row in rows for warning in row.get("warnings", ())]

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.output import OutputFormat
-from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
 from dkronpy.cli.jobs.apply.changes import print_changes
@@ -30,9 +30,20 @@ standard input. A directory stands for all .yml, .yaml and .json files in it.
 Documents with kind: group, calendar, channel, role or settings define those.
 A job's script_file names a script by its path from the job's file.
 
-Fields that a file leaves out get their defaults, but a shadow stays one. Jobs
-that no file names stay as they are. If anything is invalid, nothing is written.
-A job that someone else changes in the meantime is not overwritten."""
+Fields that a file leaves out get their defaults, but a shadow stays one. Without
+--prune, jobs that no file names stay as they are. If anything is invalid, nothing
+is written. A job that someone else changes in the meantime is not overwritten.
+
+In a job, renamed_from: OLD renames it with its history, and intended: [FIELD]
+turns off the warnings about a field. See docs/git.md."""
+_OPTIONS_BY_FIELD: Final = {
+    "strict": "--strict",
+    "applied_set": "--set",
+    "prune": "--prune",
+    "delete": "--delete",
+    "force": "--force",
+}
+"""The options that the server carries out. Releases up to 0.3.0 reject them as unknown fields."""
 _MIN_JOBS_FOR_PROGRESS: Final = 1000
 """The server needs seconds for this many jobs, so the command shows a progress line."""
 
@@ -51,20 +62,41 @@ def _add_apply(commands: CommandParser, name: str, summary: str) -> None:
     command.details = _HELP_DETAILS
     command.examples = [
         f"{name} jobs.yml --dry-run",
+        f"{name} jobs/ --strict --set shop --prune",
         f"dkron job show backup --format yaml | sed 's/30 2/30 3/' | {name} -",
     ]
-    command.add_argument("files", metavar="FILE", nargs="+")
+    command.add_argument("files", metavar="FILE", nargs="*")
+    add_repeatable(command, "-f", "FILE", "the same as FILE", dest="more_files", default=[])
     add_flag(command, "--dry-run", "only show what would change, also in the next month's runs")
+    add_flag(command, "--strict", "treat warnings as errors, and write nothing if there are any")
+    command.add_argument("--set", dest="applied_set", metavar="NAME", help="the set to which these jobs belong")
+    add_flag(command, "--prune", "disable the jobs of the set that no file names any more")
+    add_flag(command, "--delete", "with --prune: delete them and their history instead")
+    add_flag(command, "--force", "with --prune: even most of the set, or the parent of a job that stays")
+
+
+def _check_options(arguments: Namespace) -> None:
+    if not (arguments.files or arguments.more_files):
+        raise UsageError("name a FILE or a directory, or - for standard input")
+    if arguments.applied_set == "":
+        raise UsageError("--set: the name is empty")
+    if arguments.prune and not arguments.applied_set:
+        raise UsageError("--prune only removes what the same set has applied before: add --set NAME")
+    if (arguments.delete or arguments.force) and not arguments.prune:
+        raise UsageError("--delete and --force need --prune")
 
 
 def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
+    _check_options(arguments)
+    files = [*arguments.files, *arguments.more_files]
+    options = {field: getattr(arguments, field) for field in _OPTIONS_BY_FIELD}
     problems: list[str] = []
-    jobs, plans = split_documents(context, read_files(context, arguments.files), problems)
+    jobs, plans = split_documents(context, read_files(context, files, strict=arguments.strict), problems)
     rows: list[Any] = []
     # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
     # server writes no job if one is invalid.
     if arguments.dry_run or problems or any(plan.old != plan.new for plan in plans):
-        rows = _send_jobs(context, jobs, problems, dry_run=True, plans=plans)
+        rows = _send_jobs(context, jobs, options, problems, dry_run=True, plans=plans)
     if arguments.dry_run:
         _print_dry_run(context, jobs, plans, rows)
         return ExitCode.OK
@@ -75,7 +107,7 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
         for plan in plans:
             _write_plan(context, plan)
             results.append(plan.to_row())
-        results += _send_jobs(context, jobs, [], dry_run=False, plans=plans)
+        results += _send_jobs(context, jobs, options, [], dry_run=False, plans=plans)
     finally:
         if results:
             print_changes(context, [row for row in results if row["action"] != "failed"], detailed=False)
@@ -106,9 +138,10 @@ def _fetch_run_changes(
 ) -> WhatIf | None:
     """Ask the server how the next month's runs would change. Return None if no job or calendar would be written, or if
     the server refuses the request."""
-    unaffected = {row["name"] for row in rows if row["action"] not in ("created", "changed")}
+    unaffected = {row["name"] for row in rows if row["action"] not in ("created", "changed", "renamed")}
     request: dict[str, Any] = {
         "jobs": [job.value for job in jobs if str(job.value["name"]) not in unaffected],
+        "deleted_jobs": [row["name"] for row in rows if row["action"] in ("pruned", "deleted")],
         "calendars": {plan.name: plan.document for plan in plans if plan.kind == "calendar" and plan.old != plan.new},
     }
     if not any(request.values()):
@@ -125,6 +158,7 @@ def _fetch_run_changes(
 def _send_jobs(
     context: CommandContext,
     jobs: Sequence[FileDocument],
+    options: Mapping[str, Any],
     problems: list[str],
     *,
     dry_run: bool,
@@ -138,18 +172,18 @@ def _send_jobs(
         pending_objects["channels"] = [plan.name for plan in plans if plan.kind == "channel"]
     rows: list[Any] = []
     try:
-        if jobs:
+        if jobs or options["prune"]:
             with ProgressLine("checking jobs:" if dry_run else "checking and writing jobs:") as progress:
                 if len(jobs) >= _MIN_JOBS_FOR_PROGRESS:
                     progress.update(len(jobs))
-                rows = _apply(context, [job.value for job in jobs], dry_run=dry_run, **pending_objects)
+                rows = _apply(context, [job.value for job in jobs], dry_run=dry_run, **options, **pending_objects)
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
-        problems += [locate_problem(field.field, field.message, jobs) for field in error.errors]
+        problems += [locate_problem(_OPTIONS_BY_FIELD.get(field, field), text, jobs) for field, text in error.errors]
     if problems:
         outcome = "nothing was written" if dry_run or not plans else "no job was written"
-        raise UsageError(f"{outcome}: the files have errors", problems)
+        raise UsageError(f"{outcome}: the files have errors{' or warnings' if options['strict'] else ''}", problems)
     return rows
 
 
@@ -162,6 +196,10 @@ def _apply(context: CommandContext, jobs: Sequence[Mapping[str, Any]], **options
         message = f"{context.client.url} runs an older version, which can't check jobs in this way: upgrade it"
         raise CommandError(message, ExitCode.FAILED) from None
     except Refused as error:
+        for field in (field for field, message in error.errors if message.startswith("unknown field")):
+            name = _OPTIONS_BY_FIELD.get(field) or JOB_INDEX_PATTERN.sub("", field)
+            if field in _OPTIONS_BY_FIELD or name in ("intended", "renamed_from"):
+                raise CommandError(f"{context.client.url} runs an older version without {name}: upgrade it") from None
         for option in ("script", "env_file"):
             if any(field.endswith(f".{option}") for field, _ in error.errors) and not _knows_option(context, option):
                 raise CommandError(f"{context.client.url} runs an older version without {option}: upgrade it") from None

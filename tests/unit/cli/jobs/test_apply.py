@@ -424,3 +424,32 @@ def test_jobs_read_back_as_they_were_shown(client: Client, dkron: Dkron, tmp_pat
         rows = json.loads(dkron("apply", str(tmp_path / f"jobs.{form}"), "--format", "json").out)
         assert len(rows) == len(jobs)
         assert [row for row in rows if row["action"] != "unchanged"] == []
+
+
+def test_strict_writes_no_other_document_either(client: Client, apply: Apply) -> None:
+    text = "- {kind: group, name: db, max: 1}\n- " + JOB.replace("date", "date > f")
+    result = apply(text, "--strict")
+    assert (result.code, result.err) == (2, Mentions("jobs.yml … shell … intended: [executor_config.command]"))
+    result = apply(text.replace("name: a", "name: a, intended: [executor_config.command]"), "--strict")
+    assert (result.code, result.err, result.out.count("created")) == (0, "", 2)
+
+
+def test_the_placement_stays_out_of_the_table(client: Client, apply: Apply) -> None:
+    result = apply(JOB.replace("name: a", "name: a, tags: {role: db}, intended: [no_node]"))
+    assert result.out.startswith("name\taction\tfields\n")
+    assert result.err == Mentions("a: on none … role=db")
+
+
+def test_a_dry_run_shows_the_runs_that_pruning_removes(
+    client: Client, dkron: Dkron, apply: Apply, tmp_path: Path
+) -> None:
+    (tmp_path / "a.yml").write_text(JOB.replace("@every 10s", "@daily"))
+    assert dkron("apply", "-f", str(tmp_path / "a.yml"), "--set", "shop").code == 0
+    assert apply("jobs: []", "--set", "shop", "--prune").code == 2
+    (row,) = json.loads(apply("jobs: []", "--set", "shop", "--prune", "--force", "--dry-run", "--format", "json").out)
+    assert (row["action"], row["runs"]["name"], client.job("a")["disabled"]) == ("pruned", "a", False)
+
+
+@pytest.mark.parametrize("options", [["--prune"], ["--set", ""], ["--set", "A b"], ["--set", "a", "--delete"]])
+def test_wrong_options_for_sets(client: Client, apply: Apply, options: list[str]) -> None:
+    assert (apply(JOB, *options).code, names(client)) == (2, [])

@@ -1,0 +1,168 @@
+"""Compares the jobs of `POST /v1/apply` with the other stored jobs: which are renamed or pruned, and what looks like a
+mistake. Nothing here writes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.job_json import cooperatively
+from dkronpy.api.base.responses import FieldErrorSchema
+from dkronpy.api.jobs.validation import MAX_ERRORS, name_in
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.requests import ApplyRequest
+from dkronpy.core.values.fields import SpecError, check_name
+from dkronpy.core.values.scalars import scalar_text
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.util.plain_text import join_names
+
+ApplyAction = Literal[
+    "created", "changed", "renamed", "pruned", "deleted", "unchanged", "conflict", "refused", "failed"
+]
+
+
+@dataclass(slots=True)
+class JobPlan:
+    """What happens to one job."""
+
+    job: Job
+    stored: Versioned[Job] | None
+    """The stored job as it will be after the request's renames, if the caller may see it."""
+    warnings: list[FieldErrorSchema]
+    action: ApplyAction = "unchanged"
+    former_name: str = ""
+    """Empty unless the job is still to be renamed."""
+    problem: str = ""
+    notes: Sequence[str] = ()
+
+    def warn(self, field: str, message: str) -> None:
+        if field not in self.job.intended:
+            self.warnings.append(FieldErrorSchema(field, message))
+
+    def give_up(self, action: ApplyAction, problem: str) -> None:
+        self.action = action
+        self.problem = problem
+
+
+# ---- Warnings.
+
+
+def strict_message(field: str, message: str) -> str:
+    """Return a warning with the way to turn it off, unless it names its own."""
+    return message if "intended: [" in message else f"{message}. If you mean it, write intended: [{field}]"
+
+
+def require_no_warnings(plans: Mapping[str, JobPlan], removals: Mapping[str, JobPlan]) -> None:
+    """Raise SpecError with all warnings and refusals. `plans` are in the order of the request."""
+    errors = [("prune", f"{name}: {plan.problem}") for name, plan in removals.items() if plan.problem]
+    for index, plan in enumerate(plans.values()):
+        errors += [(f"jobs.{index}.{each.field}", strict_message(each.field, each.message)) for each in plan.warnings]
+        if plan.problem:
+            errors.append((f"jobs.{index}", plan.problem))
+    if errors:
+        raise SpecError(errors[:MAX_ERRORS])
+
+
+def warn_about_sets(plan: JobPlan, others: Mapping[str, Versioned[Job]]) -> None:
+    """Warn if the job is taken from another set, or waits for one of the `others` that is pruned."""
+    job = plan.job
+    old = plan.stored.value if plan.stored else job
+    if job.applied_set and old.applied_set not in ("", job.applied_set) and not old.pruned:
+        problem = f"the job moves here from the set {old.applied_set}"
+        plan.warn("applied_set", f"{problem}: remove it from that set's files, or choose another name")
+    for parent in job.parents:
+        if parent in others and others[parent].value.pruned and not job.disabled:
+            problem = f"{parent} is pruned, so it no longer starts this job"
+            plan.warn(parents_field(job), f"{problem}: bring its file back, or name another parent")
+
+
+def parents_field(job: Job) -> str:
+    return "parent_job" if job.parent_job else "depends_on"
+
+
+# ---- Renames.
+
+
+def find_former_names(documents: Sequence[object]) -> dict[str, str]:
+    """Return `renamed_from` by the job's name, for the documents that have it. Raises SpecError."""
+    new_names: dict[str, str] = {}
+    errors: list[tuple[str, str]] = []
+    for index, data in enumerate(documents):
+        given: object = data.get("renamed_from") if isinstance(data, dict) else None
+        if given is None:
+            continue
+        field = f"jobs.{index}.renamed_from"
+        name = name_in(data) or ""
+        try:
+            former = check_name(scalar_text(given) or "")
+        except ValueError:
+            former = name
+        if former == name:
+            errors.append((field, "must be the name that the job had before"))
+        elif new_names.setdefault(former, name) != name:
+            errors.append((field, f"{new_names[former]} is renamed from {former}, too: keep it in one of them"))
+    if errors:
+        raise SpecError(errors[:MAX_ERRORS])
+    return {name: former for former, name in new_names.items()}
+
+
+async def warn_about_lookalikes(plans: Mapping[str, JobPlan], others: Mapping[str, Versioned[Job]]) -> None:
+    """Warn of each new job that seems to be one of the `others` under a new name."""
+    created = [plan for plan in plans.values() if plan.action == "created" and not plan.job.is_external]
+    if not created:
+        return
+    commands = {plan.job.executor_config.get("command") for plan in created}  # This rules out most jobs quickly.
+    similar = [each.value for each in others.values() if each.value.executor_config.get("command") in commands]
+    names = {key: job.name async for job in cooperatively(similar) if not job.disabled for key in _identities(job)}
+    async for plan in cooperatively(created if names else ()):
+        if name := next((names[key] for key in _identities(plan.job) if key in names), None):
+            plan.warn("name", f"the job does the same as {name}. If it replaces that job, write renamed_from: {name}")
+
+
+def _identities(job: Job) -> Iterator[tuple[object, ...]]:
+    """Yield what a job has in common with its renamed self. If it has just left the same set, its work is enough."""
+    work = job.executor, frozenset(job.executor_config.items())
+    yield work, job.schedule, job.timezone, job.parents, frozenset(job.tags.items())
+    if job.applied_set:
+        yield work, job.applied_set
+
+
+# ---- Pruning.
+
+
+def plan_removals(request: ApplyRequest, others: Mapping[str, Versioned[Job]]) -> dict[str, JobPlan]:
+    """Return the plans for those of the `others` that belong to the request's set."""
+    action: ApplyAction = "deleted" if request.delete else "pruned"
+    return {
+        name: JobPlan(replace(stored.value, disabled=True, pruned=True), stored, [], action)
+        for name, stored in others.items()
+        if stored.value.applied_set == request.applied_set and (request.delete or not stored.value.pruned)
+    }
+
+
+def find_removal_errors(
+    request: ApplyRequest,
+    plans: Mapping[str, JobPlan],
+    removals: Mapping[str, JobPlan],
+    mirror: Mirror,
+    visibility: Visibility,
+) -> Iterator[str]:
+    """Yield why the removals look like a mistake, such as a wrong directory, or are impossible."""
+    kept = sum(plan.stored.value.applied_set == request.applied_set for plan in plans.values() if plan.stored)
+    lost = sorted(name for name, plan in removals.items() if plan.stored and not plan.stored.value.pruned)
+    if len(lost) > kept and not request.force:
+        share = f"{len(lost)} of the {len(lost) + kept} jobs of the set {request.applied_set}"
+        yield f"it would remove {share} ({join_names(lost)}): check that no file is missing, or add --force"
+    renamed = {plan.former_name for plan in plans.values()}
+    dependents = {child for name in removals for child in mirror.dependents.get(name, ())}
+    outside = (mirror.jobs[name].value for name in sorted(dependents.difference(plans, removals, renamed)))
+    for job in (*(plan.job for plan in plans.values()), *outside):
+        parents = [parent for parent in job.parents if parent in removals]
+        if parents and (request.delete or not (job.disabled or request.force)):
+            name = job.name if job.name in plans or visibility.sees(job.name) else "a job that your roles don't show"
+            fix = "remove or change that job, too" + ("" if request.delete else ", or add --force")
+            yield f"it would remove {join_names(parents)}, on which {name} depends: {fix}"

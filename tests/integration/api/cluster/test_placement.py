@@ -1,0 +1,64 @@
+"""Where jobs would run, and the warnings about it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from aiohttp.test_utils import TestClient
+
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from tests.integration.api.conftest import job, problem
+from tests.integration.api.jobs.test_apply import applied, stored
+from tests.support.agents.api_node import ApiNode
+from tests.support.agents.signed_in import SignedIn
+from tests.support.mentions import Mentions
+
+
+@pytest.fixture(autouse=True)
+def nodes(node: ApiNode) -> None:
+    node.cluster.others += [
+        Member("w1", "127.0.0.2", 8946, {"role": "web"}),
+        Member("w2", "127.0.0.3", 8946, {"role": "web"}),
+        Member("db", "127.0.0.4", 8946, {"role": "db", "disk": "ssd"}, status=MemberStatus.FAILED),
+        Member("gone", "127.0.0.5", 8946, {"role": "mail"}, status=MemberStatus.LEFT),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("fields", "count", "reason", "warns"),
+    [
+        ({}, 3, "no tags … db is away", True),
+        ({"intended": ["every_node"]}, 3, "no tags", False),
+        ({"tags": {"role": "web:1"}}, 1, "1 of w1, w2", False),
+        ({"tags": {"role": "web:3"}}, 2, "ask for 3", False),
+        ({"tags": {"role": "web:0"}}, 0, "count 0", True),
+        ({"tags": {"role": "db"}}, 0, "db is away", False),
+        ({"tags": {"role": "wbe:1"}, "intended": ["every_node"]}, 0, "role=wbe … role=web", True),
+        ({"tags": {"role": "mail"}, "intended": ["no_node"]}, 0, "role=mail", False),
+        ({"tags": {"role": "web", "disk": "ssd"}}, 0, "role=web and disk=ssd", True),
+        ({"executor": "external", "executor_config": {}}, 0, "hosts", False),
+    ],
+)
+async def test_placement(api: TestClient, fields: dict[str, Any], count: int, reason: str, warns: bool) -> None:
+    (row,) = await applied(api, job("a", **fields))
+    assert [row["placement"][key] for key in ("nodes", "total", "reason")] == [count, 4, Mentions(reason)]
+    assert len(row.get("warnings", ())) == warns
+    async with api.get("/v1/jobs/a/placement") as response:
+        assert await response.json() == row["placement"]
+
+
+async def test_strict_stops_at_the_warning_of_an_unchanged_job(api: TestClient) -> None:
+    await applied(api, job("a"))
+    async with api.post("/v1/apply", json={"jobs": [job("b", disabled=True), job("a")], "strict": True}) as response:
+        assert await problem(response, 400, "jobs.1.tags") == Mentions("intended: [every_node]")
+    assert (await stored(api)).keys() == {"a"}
+
+
+async def test_a_team_learns_nothing_about_other_nodes(signed_in: SignedIn) -> None:
+    await signed_in.role("team", level="viewer", jobs=["team-*"], tags={"role": "web"})
+    member = await signed_in.token("member", "team")
+    body = {"jobs": [job("team-a", tags={"disk": "sdd"})], "dry_run": True}
+    async with member.post("/v1/apply", json=body) as response:
+        assert "ssd" not in await response.text()
+        assert (await response.json())[0]["placement"]["total"] == 3
