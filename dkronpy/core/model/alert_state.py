@@ -35,6 +35,8 @@ class NotificationLog(msgspec.Struct, frozen=True, gc=False, omit_defaults=True)
 
     heard: tuple[NotifiedRecipient, ...] = ()
     trend: TimeNs = 0
+    opened_as: str = ""
+    """If the job was renamed after these recipients were notified, the name by which paging services know it."""
 
 
 class StagedNotificationLog(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -63,13 +63,14 @@ def parse(text: str, timezone: str = "", *, job: str = "", hash: HashMethod = Ha
     With ``HashMethod.DSARI`` the text means the same as in dsari: five fields get ``H`` as their second, six have
     seconds last, ``@yearly`` … ``@hourly`` are hashed, and the job's name delays every fire by up to a second."""
     # Without the job's name in the cache key, jobs with the same schedule share one object.
-    return _parse_cached(text, zone_or_default(timezone), job if _depends_on_job(text, hash) else "", hash)
+    return _parse_cached(text, zone_or_default(timezone), job if depends_on_job(text, hash) else "", hash)
 
 
 @functools.lru_cache(4096)
-def _depends_on_job(text: str, hash: HashMethod) -> bool:
-    """Return whether a schedule may depend on the job's name: it has H, R, ~ or a colon (iCalendar)."""
-    return hash is HashMethod.DSARI or ":" in text or _HASHED_ITEM_PATTERN.search(text) is not None
+def depends_on_job(text: str, hash: HashMethod) -> bool:
+    """Return whether a schedule may depend on the job's name: it has H, R or ~, or is iCalendar without a start."""
+    lacks_start = ":" in text and "@" not in text and "DTSTART" not in text.upper()
+    return hash is HashMethod.DSARI or lacks_start or _HASHED_ITEM_PATTERN.search(text) is not None
 
 
 @functools.lru_cache(maxsize=16384)

@@ -1,0 +1,121 @@
+"""The record of a job's rename, and what it changes in other records. `cluster/leader/renames.py` carries it out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+from typing import TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.records import RunRecord, TriggerRecord
+from dkronpy.core.model.runs.execution import ChainContext, Execution, ParentRun, TriggerOrigin
+from dkronpy.core.schedule.parser import depends_on_job
+from dkronpy.core.values.units import TimeNs
+
+_Trigger = TypeVar("_Trigger", TriggerRecord, TriggerOrigin)
+
+
+class RenameStage(StrEnum):
+    REQUESTED = "requested"
+    RECORDS = "records"
+    """The job has its new name. Nothing is scheduled until the other records in the store have it, too."""
+    HISTORY = "history"
+    """The job is scheduled again, while its past runs and revisions move."""
+    ENDED = "ended"
+
+
+class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A rename of the job that was `created` at that time. The methods return their argument with the new name in place
+    of the old one, so applying them twice does no harm."""
+
+    old: str
+    new: str
+    created: TimeNs = 0
+    stage: RenameStage = RenameStage.REQUESTED
+    at: TimeNs = 0
+    """When the name changed, or 0 if it has not. Nodes know the runs with ids up to this time by the old name."""
+    refusal: str = ""
+    """Why the rename has ended without taking place."""
+
+    def name(self, name: str) -> str:
+        return self.new if name == self.old else name
+
+    def names(self, names: Iterable[str]) -> tuple[str, ...]:
+        return tuple(map(self.name, names))
+
+    def job(self, job: Job) -> Job:
+        if job.name == self.old:
+            # If its times moved with its name, a daily job could run twice on this day, or not at all.
+            schedules = (job.schedule, *(entry.schedule for entry in job.schedules))
+            is_hashed = job.spread or any(depends_on_job(text, job.hash) for text in schedules)
+            hash_id = job.hash_id or (self.old if is_hashed else "")
+            return replace(job, name=self.new, hash_id="" if hash_id == self.new else hash_id)
+        if self.old not in job.parents:
+            return job
+        if job.depends_on is not None:
+            parents = tuple(replace(parent, job=self.name(parent.job)) for parent in job.depends_on.parents)
+            job = replace(job, depends_on=replace(job.depends_on, parents=parents))
+        private_parents = tuple(sorted(self.names(job.private_parents)))
+        return replace(job, parent_job=self.name(job.parent_job), private_parents=private_parents)
+
+    def state(self, state: JobState) -> JobState:
+        if (outage := state.outage) is not None:
+            state = replace(state, outage=replace(outage, blocked_by=self.name(outage.blocked_by)))
+        if (leftovers := state.leftovers) is not None:
+            state = replace(state, leftovers=replace(leftovers, state=self.state(leftovers.state)))
+        if (absorbed := state.absorbed) is not None:
+            state = replace(state, absorbed=replace(absorbed, state=self.state(absorbed.state)))
+        return replace(state, met=self._parent_runs(state.met))
+
+    def own_state(self, state: JobState) -> JobState:
+        """Return the state of the renamed job itself, which notes the name that its open incidents have."""
+        if (told := state.told) is None:
+            return state
+        after, before = (replace(log, opened_as=log.opened_as or self.old) for log in (told.after, told.before))
+        return replace(state, told=replace(told, after=after, before=before))
+
+    def run(self, run: RunRecord) -> RunRecord:
+        executions = tuple(map(self.execution, run.executions))
+        origin = run.origin and self.trigger(run.origin)
+        return replace(run, executions=executions, origin=origin, children=self.names(run.children))
+
+    def execution(self, execution: Execution) -> Execution:
+        origin = execution.origin and self.trigger(execution.origin)
+        return replace(execution, job=self.name(execution.job), origin=origin)
+
+    def trigger(self, trigger: _Trigger) -> _Trigger:
+        by = trigger.by
+        for run in trigger.parents:
+            by = ", ".join(
+                f"{self.new}/{run.group}" if part == f"{self.old}/{run.group}" else part for part in by.split(", ")
+            )
+        chain = trigger.chain and self._chain(trigger.chain)
+        return replace(trigger, by=by, parents=self._parent_runs(trigger.parents), chain=chain)
+
+    def _parent_runs(self, runs: Iterable[ParentRun]) -> tuple[ParentRun, ...]:
+        return tuple(replace(run, job=self.name(run.job), chain=self._chain(run.chain)) for run in runs)
+
+    def _chain(self, chain: ChainContext) -> ChainContext:
+        renamed = replace(
+            chain,
+            ancestors={self.name(job): group for job, group in chain.ancestors.items()},
+            sampled=self.names(chain.sampled),
+            backfill=self.name(chain.backfill),
+            side_runs=self._parent_runs(chain.side_runs),
+        )
+        return chain if renamed == chain else renamed  # Only the default object itself is left out of the JSON.
+
+
+def follow_renames(renames: Iterable[Rename], name: str, time: TimeNs) -> str:
+    """Return the present name of the job that had `name` at a time, given the renames oldest first. Given them newest
+    first, return the name that it had then.
+
+    The two names are swapped, so each direction undoes the other even if a name is reused and a clock is behind."""
+    for rename in renames:
+        if time <= rename.at:
+            name = rename.old if name == rename.new else rename.name(name)
+    return name
