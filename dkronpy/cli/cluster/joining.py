@@ -7,17 +7,18 @@ from __future__ import annotations
 import shlex
 import shutil
 import sys
-from argparse import Namespace
+from argparse import BooleanOptionalAction, Namespace
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Listing, sanitize
 from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.client import Refused
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
-    from dkronpy.client import CommandLine, JoinCommand, Untagged, UntaggedChoice
+    from dkronpy.client import Client, CommandLine, JoinCommand, Untagged, UntaggedChoice
 
 _UNTAGGED_CHOICES: Final = ("one", "all")
 _CHOICE_EXPLANATIONS: Final = (
@@ -30,13 +31,22 @@ _MAX_LISTED_JOBS: Final = 20
 def add_commands_to(cluster: CommandParser) -> None:
     join = cluster.add_command("join-command", print_join_command, "print the line that starts another server")
     join.details = (
-        "Run it on the new machine. It holds the cluster's key, so keep it secret. What else the new node needs is "
-        "printed to standard error.\n"
+        "Run it on the new machine. It holds a join token or the cluster's key, so keep it secret. What else the "
+        "new node needs is printed to standard error.\n"
         "Jobs without tags run on every node. If the cluster has one node and such jobs, you are asked where they "
         "should run; without a terminal, --untagged is required."
     )
     join.examples = ["dkron cluster join-command", "dkron cluster join-command --agent --untagged one"]
     add_flag(join, "--agent", "for a node that only runs jobs")
+    join.add_argument(
+        "--service",
+        action=BooleanOptionalAction,
+        help="print dkron service install with a join token, not dkron agent with the key (default: if that "
+        "command has installed the server)",
+    )
+    join.add_argument(
+        "--ttl", default="", metavar="DURATION", help="how long the token works (default: 1h); implies --service"
+    )
     join.add_argument(
         "--untagged", choices=_UNTAGGED_CHOICES, help="where jobs without tags run, as in dkron cluster untagged"
     )
@@ -58,8 +68,12 @@ def add_commands_to(cluster: CommandParser) -> None:
 
 
 def print_join_command(context: CommandContext, arguments: Namespace) -> None:
-    join = context.client.join_command(agent=arguments.agent)  # first, so that nothing changes if it fails
-    if choice := arguments.untagged or _ask_for_choice(context, context.client.untagged()):
+    if arguments.ttl and arguments.service is False:
+        raise UsageError("the line of --no-service has the cluster's key, which does not expire: leave out --ttl")
+    service = True if arguments.ttl else arguments.service
+    choice = arguments.untagged or _ask_for_choice(context, context.client.untagged())
+    join = _fetch_join_command(context.client, agent=arguments.agent, service=service, ttl=arguments.ttl)
+    if choice:  # only now, so that no job changes if there is no line
         _print_notes(context, *_describe_outcome(choice, _apply_choice(context, choice)), "")
     # Fall back to `python -m` if `dkron` is not in PATH. That can only be checked for this machine.
     program = ["dkron"] if shutil.which("dkron") or not join["same_machine"] else [sys.executable, "-m", "dkronpy"]
@@ -68,13 +82,35 @@ def print_join_command(context: CommandContext, arguments: Namespace) -> None:
         context.output.print_data({"line": line, **join})
         return
     node = "agent" if arguments.agent else "server"
+    words = join["command"]["arguments"]
     if join["same_machine"]:
         context.note(f"The cluster only listens on loopback. This starts another {node} on the same machine:\n")
+    elif words[0] == "service":
+        context.note(f"Run this on the machine of each new {node}{'' if '--user' in words else ', as root'}:\n")
     else:
-        context.note(f"Run this on the machine of the new {node}:\n")
+        context.note(f"Run this on the machine of the new {node}, which keeps its data in ./dkron.data:\n")
     context.output.print_line(line)
     context.output.flush()
     _print_notes(context, *(["", *join["notes"]] if join["notes"] else []), *_explain_remote_join(join, program))
+
+
+def service_line(client: Client, *, agent: bool) -> str:
+    """Return the line that installs another server or agent, with a new join token."""
+    return _format_command_line(_fetch_join_command(client, agent=agent, service=True)["command"], ["dkron"])
+
+
+def _fetch_join_command(client: Client, *, agent: bool, service: bool | None, ttl: str = "") -> JoinCommand:
+    try:
+        return client.create_join_command(agent=agent, service=service, ttl=ttl)
+    except Refused as error:
+        if error.status != 405:  # Servers of 0.3.0 only know GET.
+            raise
+    join = client.join_command(agent=agent)
+    if service:
+        join["notes"].insert(0, "This server is too old for join tokens, so the line does not expire.")
+        if not join["same_machine"]:
+            join["command"]["arguments"][:1] = ["service", "install"]
+    return join
 
 
 def _format_command_line(command: CommandLine, program: Sequence[str]) -> str:

@@ -21,6 +21,8 @@ from tests.integration.api.conftest import NOW, SECOND, job, recorded
 from tests.support.agents.api_node import NODE, ApiNode, FakeKeyring, api_node
 from tests.support.operations import specification
 
+OF_JOIN_TOKENS = {"createJoinCommand"}
+"""Checked in test_join_tokens.py."""
 SECRETS_HANDED_OUT = {"joinCommand", "keyring", "pingUrl"}
 """Operations that change nothing but return a secret."""
 OF_SESSIONS = {"endSession", "signOut", "endedAtProvider"}
@@ -110,7 +112,6 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("undrain", "POST", f"/v1/nodes/{NODE}/undrain", None, ("undrained", "node", NODE)),
     ("keyring", "GET", "/v1/keyring", None, ("read", "keyring", "")),
     ("removeNode", "DELETE", "/v1/nodes/gone", None, ("deleted", "node", "gone")),
-    ("createJoinCommand", "POST", "/v1/join-command", {}, ("read", "keyring", "")),
     ("joinCommand", "GET", "/v1/join-command", None, ("read", "keyring", "")),
     ("installKey", "POST", "/v1/keyring/install", KEY, ("created", "keyring", "")),
     ("useKey", "POST", "/v1/keyring/use", KEY, ("used", "keyring", "")),
@@ -135,7 +136,7 @@ def test_every_route_that_writes_is_tried() -> None:
         for method, operation in item.items()
         if method in ("post", "put", "patch", "delete")
     }
-    elsewhere = OF_SESSIONS | OF_DRILLS | OF_STANDBYS | OF_MESSAGES
+    elsewhere = OF_SESSIONS | OF_DRILLS | OF_STANDBYS | OF_MESSAGES | OF_JOIN_TOKENS
     assert writing | SECRETS_HANDED_OUT == {step[0] for step in STEPS} | WITHOUT_ACT.keys() | elsewhere
 
 

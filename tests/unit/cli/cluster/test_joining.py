@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from tests.support.outside.fake_api import FakeServer
+from tests.support.outside.fake_api import FakeServer, problem
 from tests.unit.cli.conftest import Dkron, mentions
 
 COMMAND = {"environment": {"DKRON_ENCRYPT": "a2V5"}, "arguments": ["agent", "--retry-join", "[fd00::1]:8946"]}
@@ -22,13 +22,13 @@ CHOSEN = {"jobs": ["backup"], "unchanged": [], "more": False}
 
 @pytest.fixture(autouse=True)
 def _one_node(server: FakeServer) -> None:
-    server.on("GET", "/v1/join-command", JOIN)
+    server.on("POST", "/v1/join-command", JOIN)
     server.on("GET", "/v1/untagged", {"nodes": ["n1"], "jobs": JOBS})
     server.on("POST", "/v1/untagged", CHOSEN)
 
 
 def choices(server: FakeServer) -> list[str]:
-    return [request.body["run_on"] for request in server.requests if request.method == "POST"]
+    return [request.body["run_on"] for request in server.seen("POST") if request.path == "/v1/untagged"]
 
 
 @pytest.mark.parametrize("untagged", [{"nodes": ["n1"], "jobs": []}, {"nodes": ["n1", "n2"], "jobs": JOBS}])
@@ -66,7 +66,7 @@ def test_on_the_same_machine_the_line_needs_no_path(
 ) -> None:
     monkeypatch.setattr(shutil, "which", lambda _: None)
     restart = {"environment": {}, "arguments": ["agent", "--server"]}
-    server.on("GET", "/v1/join-command", {**JOIN, "same_machine": True, "restart": restart})
+    server.on("POST", "/v1/join-command", {**JOIN, "same_machine": True, "restart": restart})
     result = dkron("cluster", "join-command", "--untagged=all")
     program = f"{shlex.quote(sys.executable)} -m dkronpy"
     assert result.out == LINE.replace("dkron", program)
@@ -80,3 +80,19 @@ def test_jobs_that_stay_on_every_node_are_a_failure(dkron: Dkron, server: FakeSe
     assert mentions(result.out.splitlines()[-1], "tidy…every node…it comes from a file")
     assert dkron("cluster", "untagged", "all", "tidy").code == 2
     assert choices(server) == ["one"]
+
+
+def test_a_lifetime_asks_for_a_token_and_never_for_the_key(dkron: Dkron, server: FakeServer) -> None:
+    assert dkron("cluster", "join-command", "--untagged=all", "--ttl=5m", "--no-service").code == 2
+    assert dkron("cluster", "join-command", "--untagged=all", "--ttl=5m", "--agent").code == 0
+    assert server.requests[0].body == {"agent": True, "service": True, "ttl": "5m"}
+    assert server.seen("GET") == []
+
+
+def test_an_old_server_gives_its_key_instead_of_a_token(dkron: Dkron, server: FakeServer) -> None:
+    server.on("POST", "/v1/join-command", problem(405, "POST is not allowed here"))
+    server.on("GET", "/v1/join-command", JOIN)
+    assert dkron("cluster", "join-command", "--untagged=all").out == LINE
+    result = dkron("cluster", "join-command", "--untagged=all", "--service")
+    assert result.out == LINE.replace("agent", "service install")
+    assert "too old for join tokens" in result.err
