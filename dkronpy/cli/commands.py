@@ -71,7 +71,12 @@ COMMAND_MODULES_BY_SECTION: Final = {
     },
     "tools": {"check": "check", "shell": "shell", "completion": "completion", "version": "tools", "help": ""},
 }
-"""The module of each command, below `dkronpy.cli`, grouped as in `dkron --help`. Each defines `add_commands`."""
+"""The module of each command, below `dkronpy.cli`, grouped as in `dkron help --all`. Each defines `add_commands`."""
+_FIRST_COMMANDS_BY_SECTION: Final = {
+    "jobs": ("job", "apply", "execution", "secret", "channel", "import"),
+    "machines": ("service", "agent", "status", "members", "cluster", "backup"),
+}
+"""What `dkron --help` lists."""
 _MODULES: Final = {name: module for section in COMMAND_MODULES_BY_SECTION.values() for name, module in section.items()}
 _JOB_SUBCOMMAND_MODULES: Final = (
     "jobs.create",
@@ -92,8 +97,11 @@ _JOB_SUBCOMMAND_MODULES: Final = (
 def build_parser(name: str = "", subcommand: str = "", *_: str) -> CommandParser:
     """Build a parser for the command `name`. If there is no such command, build the parser for all commands."""
     parser = CommandParser("dkron", "a cluster-wide cron that never loses a run", parents=[global_options()])
-    parser.epilog = f"If the server requires a token, set DKRON_API_TOKEN.\n\n{EXIT_CODES_HELP}"
-    parser.sections = COMMAND_MODULES_BY_SECTION
+    parser.usage = "%(prog)s [-h] [OPTIONS] COMMAND ..."
+    parser.details = "If the server requires a token, set DKRON_API_TOKEN."
+    parser.examples = ["dkron job create hello --schedule @hourly --command 'echo hello'", "dkron run hello --follow"]
+    parser.epilog = "`dkron help --all` lists all commands, and `dkron help COMMAND` explains one."
+    parser.sections = _FIRST_COMMANDS_BY_SECTION
     parser.add_argument(
         "-v", "--version", action="version", version=format_version(), help="print the version and exit"
     )
@@ -108,6 +116,7 @@ def build_parser(name: str = "", subcommand: str = "", *_: str) -> CommandParser
     command = parser.add_command("help", show_help, "show the help of a command")
     command.examples = ["dkron help job run"]
     command.add_argument("words", metavar="COMMAND", nargs="*")
+    command.add_argument("-a", "--all", action="store_true", help="list all commands by subject, and the exit codes")
     return parser
 
 
@@ -118,6 +127,10 @@ def find_positional_words(argv: Sequence[str]) -> list[str]:
 
 
 def show_help(context: CommandContext, arguments: argparse.Namespace) -> int | None:
+    parser = build_parser()
+    if arguments.all:
+        parser.sections = COMMAND_MODULES_BY_SECTION
+        parser.epilog = EXIT_CODES_HELP
     # argparse prints the help and exits here, except for commands that parse their own options, such as `agent`.
-    parsed = build_parser().parse_args([*arguments.words, "--help"])
+    parsed = parser.parse_args([*arguments.words, "--help"])
     return parsed.run(context, parsed)

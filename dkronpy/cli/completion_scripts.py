@@ -67,7 +67,7 @@ def walk_commands(parser: CommandParser, path: tuple[str, ...] = ()) -> Iterator
     arguments = [action for action in actions if not action.option_strings and action.nargs != argparse.PARSER]
     yield CommandSyntax(
         path,
-        tuple((name, command.summary) for name, command in parser.subcommands.items() if name == command.name),
+        tuple((name, command.summary) for name, command in parser.subcommands.items() if name in (command.name, "run")),
         tuple(_describe_option(parser, action) for action in actions if action.option_strings),
         tuple(_get_values(parser, action) for action in arguments),
         any(action.nargs in ("*", "+") for action in arguments),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from argparse import Namespace
 from collections.abc import Sequence
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
@@ -16,8 +17,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run one command, and return its exit code (see `ExitCode`)."""
     prepare_streams()
     try:
-        command_line = sys.argv[1:] if argv is None else argv
-        arguments = build_parser(*find_positional_words(command_line)).parse_args(command_line)
+        arguments = _parse_command_line(sys.argv[1:] if argv is None else argv)
         with CommandContext(arguments) as context:
             try:
                 code: int = arguments.run(context, arguments) or ExitCode.OK
@@ -43,6 +43,18 @@ def main(argv: Sequence[str] | None = None) -> int:
             return ExitCode.PIPE
         code = _print_error(str(error), (), ExitCode.FAILED)
     return code
+
+
+def _parse_command_line(argv: Sequence[str]) -> Namespace:
+    """Parse the arguments. `dkron run` means `dkron job run`, unless a subcommand of `dkron execution` follows."""
+    words = find_positional_words(argv)
+    parser = build_parser(*words)
+    if len(words) > 1 and words[0] == "run" and words[1] not in parser.subcommands["run"].subcommands:
+        position = argv.index("run")
+        return build_parser("job").parse_args([*argv[:position], "job", *argv[position:]])
+    if words and words[0] not in parser.subcommands:
+        parser.parse_args(argv[: argv.index(words[0])])  # The word may be the value of an unknown option.
+    return parser.parse_args(argv)
 
 
 def _report_error(error: CommandError | ClientError) -> ExitCode:

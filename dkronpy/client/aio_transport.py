@@ -29,6 +29,7 @@ class AsyncTransport:
         self._timeout = timeout
         self._headers = headers_for(token)
         self._session: ClientSession | None = None
+        self.replayed = False
         self.stale_since: str | None = None
         """See `AsyncClient.stale_since`."""
 
@@ -63,6 +64,7 @@ class AsyncTransport:
                 content = await response.read()
         except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error, self._tls) from error
+        self.replayed = response.headers.get("Idempotent-Replayed") == "true"
         self.stale_since = response.headers.get("X-Stale-Since")
         result = decode_response(self.url, response.status, response.reason, content, fine)
         return result, response.headers, response.status

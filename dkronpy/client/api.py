@@ -62,6 +62,11 @@ class Client:
         data (RFC 3339)."""
         return self._http.stale_since
 
+    @property
+    def replayed(self) -> bool:
+        """Whether the last request changed nothing, because one with its idempotency key had been carried out."""
+        return self._http.replayed
+
     def close(self) -> None:
         """Close the connection. The next request opens it again."""
         self._http.close()
@@ -123,6 +128,9 @@ class Client:
     def toggle_job(self, name: str, *, idempotency_key: str | None = None) -> shapes.Job:
         """Disable an enabled job, or enable a disabled one."""
         return self._post_once(f"{_job_path(name)}/toggle", None, idempotency_key)
+
+    def set_disabled(self, name: str, disabled: bool) -> shapes.Job:
+        return self._request("PATCH", _job_path(name), body={"disabled": disabled})
 
     def set_shadow(self, name: str, shadow: bool) -> shapes.Job:
         """Make a job a shadow, or let it run. This changes nothing in the job's old scheduler."""

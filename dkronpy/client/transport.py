@@ -114,6 +114,7 @@ class Transport:
         self._timeout = timeout
         self._headers = headers_for(token)
         self._connection = self._connect()
+        self.replayed = False
         self.stale_since: str | None = None
         """See `Client.stale_since`."""
 
@@ -150,6 +151,7 @@ class Transport:
             if not is_reused or method != "GET":
                 raise
             response, content = self._exchange(method, target, data, all_headers)
+        self.replayed = response.headers.get("Idempotent-Replayed") == "true"
         self.stale_since = response.headers.get("X-Stale-Since")
         result = decode_response(self.url, response.status, response.reason, content, fine)
         return result, response.headers, response.status

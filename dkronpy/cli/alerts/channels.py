@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.alerts.silences import add_silence_commands
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.files import display_name, read_input_file
+from dkronpy.cli.base.files import display_name, read_input_file, warn_of_unread_files
 from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs
 from dkronpy.cli.base.parser import (
     CommandParser,
@@ -169,6 +169,8 @@ _LISTING = Listing(
     Column("MESSAGES ABOUT", lambda channel: _describe_subscriptions(channel)),
     Column("FAULT", lambda channel: "can't send" if channel["fault"] else "", drop_rank=1, style="red"),
     Column("DESCRIPTION", "description", drop_rank=2),
+    Column("QUIET", lambda channel: ", ".join(map(format_blackout, channel["quiet"])), drop_rank=3),
+    Column("ESCALATES", lambda channel: format_escalation(channel.get("escalate")), drop_rank=4),
     keys="name type target default cluster rules quiet limit fault description unused receives",
 )
 
@@ -259,7 +261,7 @@ def set_channel(context: CommandContext, arguments: Namespace) -> None:
     message = f"Channel {name} sends to {saved['target']}. Try it: dkron channel test {name}"
     if saved["fault"]:
         context.note(f"dkron: channel {name} can't send yet: {saved['fault']}")
-        message = f"Saved channel {name}."
+        message = f"Channel {name} is saved."
     if first:
         role = "is also a default one" if arguments.receives else "is told about all jobs and the cluster"
         message += f"\nAs the first channel, it {role}. --no-default ends that."
@@ -311,6 +313,7 @@ def _merge_notifier_options(context: CommandContext, old: dict[str, Any], argume
     known = {notifier["name"]: notifier["options"] for notifier in context.client.notifiers()}
     secrets = {option["name"] for option in known.get(name, ()) if option["type"] == "secret"}
     given = {key: _read_secret(text, key) if key in secrets else text for key, text in arguments.notifier_config}
+    warn_of_unread_files(context, option=[pair for pair in given.items() if pair[0] not in secrets])
     return {**old["notifier_config"], **given} if old.get("notifier") == name else given
 
 

@@ -173,6 +173,9 @@ def _parse_end_time(text: str) -> str:
 
 def create_silences(context: CommandContext, arguments: Namespace) -> None:
     body = _build_request(arguments)
+    for node in arguments.names if arguments.kind == "node" else arguments.node or ():
+        if not any(fnmatchcase(member["Name"], node) for member in context.client.members()):
+            context.warn(f"warning: no node is called {node} now: dkron node list shows the names")
     created = (context.client.create_silence(body | {f"{arguments.kind}s": [name]}) for name in arguments.names)
     context.output.print_each(
         created, lambda silence: f"Silenced {_describe_targets(silence)} {_describe_period(silence, context.now)}."

@@ -59,6 +59,7 @@ _LISTING: Final = Listing(
     Column("JOBS", lambda role: _describe_jobs(role)),
     Column("LIMITS", lambda role: _describe_limits(role), drop_rank=1),
     Column("DESCRIPTION", lambda role: "(built in)" if role["built_in"] else role["description"], drop_rank=2),
+    Column("GROUPS", "groups", drop_rank=3),
     keys="name level jobs owners metadata output executors users tags groups description channels concurrency_groups",
 )
 
@@ -133,7 +134,9 @@ def create_role(context: CommandContext, arguments: Namespace) -> None:
     saved = context.client.put_role(name, role)
     if saved["level"] == "editor" and _describe_jobs(saved) != "all" and not saved["users"]:
         context.note("dkron: jobs of this role can run as any user, also as root: --user limits that")
-    message = f"Saved role {name}. Make a token with it: dkron token create NAME --role {name}"
+    message = (
+        f"Role {name} has the level {saved['level']}.\nMake a token with it: dkron token create NAME --role {name}"
+    )
     context.output.print_result(saved, message)
 
 

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import os
+import re
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cli.base.context import UsageError
+from dkronpy.cli.base.context import CommandContext, UsageError
 from dkronpy.util.files.text import STANDARD_INPUT, decode_text, read_bytes
 
 _DOCUMENT_SUFFIXES: Final = (".yml", ".yaml", ".json")
+_FILE_NAME_PATTERN: Final = r"-|(~|\.\.?)?/.*|\S+\.(txt|json|ya?ml|xml|csv|conf|env|pem|key|sql|sh|py)"
 
 
 def list_document_files(name: str) -> list[str]:
@@ -58,3 +62,18 @@ def read_input_file(name: str) -> str:
         raise UsageError(f"cannot read {display_name(name)}: {error.strerror}") from error
     except ValueError as error:
         raise UsageError(str(error)) from error
+
+
+def warn_of_unread_files(context: CommandContext, **pairs_by_option: Iterable[tuple[str, str]]) -> None:
+    """Warn of each `NAME=@FILE` in options that read no files. A value such as `@ops` is taken to be meant as it is."""
+    for option, pairs in pairs_by_option.items():
+        for name, file in ((name, text[1:]) for name, text in pairs if text.startswith("@")):
+            if re.fullmatch(_FILE_NAME_PATTERN, file) or os.path.isfile(file) or is_password_name(name):
+                fix = f'write {name}="$(cat FILE)", or keep a password in a secret: dkron secret set --help'
+                context.warn(f"warning: --{option} {name}: no file is read, so the value keeps its @. Instead, {fix}")
+
+
+def is_password_name(name: str) -> bool:
+    from dkronpy.core.values.passwords import is_secret_name  # imported late, to keep commands fast
+
+    return is_secret_name(name) or name.upper().rpartition("_")[2] == "PW"

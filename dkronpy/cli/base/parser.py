@@ -32,15 +32,6 @@ EXIT_CODES_HELP: Final = """exit codes:
   4  no server answers, or the cluster has no leader or store
   5  job run, job trigger with --wait or --follow: the run did not succeed;
      with --follow, a command that failed gives its own exit code"""
-_DKRON_PRO_COMMAND_HINTS: Final = {
-    "dkron acl": """roles and tokens take its place (docs/security.md):
-  acl policy apply              dkron import acl FILE, or dkron role create
-  acl policy list|info|delete   dkron role list|show|delete
-  acl token create              dkron token create NAME --role ROLE
-  acl token list|info           dkron token list
-  acl bootstrap                 dkron agent --http-token-file FILE, with a write token in it"""
-}
-"""Advice for users who type a command that only Dkron Pro, the commercial edition of Dkron, has."""
 
 
 class _HelpFormatter(argparse.RawDescriptionHelpFormatter):
@@ -87,6 +78,11 @@ class CommandParser(argparse.ArgumentParser):
     @property
     def name(self) -> str:
         return self.prog.rpartition(" ")[2]
+
+    @property
+    def command_names(self) -> list[str]:
+        """The subcommands without their aliases."""
+        return [name for name, command in self.subcommands.items() if name == command.name]
 
     @property
     def subcommands(self) -> Mapping[str, CommandParser]:
@@ -148,21 +144,22 @@ class CommandParser(argparse.ArgumentParser):
 
     def explain_unknown_word(self, word: str) -> str:
         """Return the error message for an unknown option or command, with a suggestion if there is a similar one."""
-        from difflib import get_close_matches
+        from dkronpy.cli.base import hints
 
         if word.startswith("-"):
-            name = word.partition("=")[0]
-            similar = get_close_matches(name, self._option_string_actions, 1)
-            return f"unknown option {name}" + (f": did you mean {similar[0]}?" if similar else "")
-        if self.commands is None:
-            return f"unexpected argument {word!r}"
-        if instead := _DKRON_PRO_COMMAND_HINTS.get(f"{self.prog} {word}"):
-            return f"unknown command {word!r}: {instead}"
-        known = self.subcommands
-        suggestions = [f"{group.prog} {word}" for group in known.values() if word in group.subcommands]
-        suggestions += [known[name].prog for name in get_close_matches(word, known, 1)]
-        hint = f"did you mean `{suggestions[0]}`?" if suggestions else f"see {self.prog} --help"
-        return f"unknown command {word!r}: {hint}"
+            word = word.partition("=")[0]
+            problem = f"unknown option {word}"
+            options = self._option_string_actions
+            similar = hints.find_synonyms(word, options) or hints.find_typo(word, options)
+        elif self.commands is None:
+            return ": ".join(filter(None, (f"unexpected argument {word!r}", hints.find_advice(self.prog))))
+        else:
+            problem = f"unknown command {word!r}"
+            known = {each.name: each.command_names for each in self.subcommands.values()}
+            similar = [f"`{self.prog} {words}`" for words in hints.find_commands(word, known)]
+        suggestion = f"did you mean {' or '.join(similar)}?" if similar else hints.find_advice(self.prog)
+        fallback = "see dkron help --all" if self.prog == "dkron" else f"see {self.prog} --help"
+        return f"{problem}: {hints.find_advice(f'{self.prog} {word}') or suggestion or fallback}"
 
 
 @cache

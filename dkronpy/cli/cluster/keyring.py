@@ -68,11 +68,13 @@ def list_keys(context: CommandContext, _arguments: Namespace) -> None:
 def change_keys(context: CommandContext, arguments: Namespace) -> None:
     operation = arguments.operation
     key = sys.stdin.readline().strip() if arguments.key == "-" else arguments.key
+    is_unknown = operation == "remove" and key not in context.client.keys()["keys"]
     report = context.client.change_keys(operation, key)
     if not report["complete"]:
         message = f"the key is {_RESULT_PHRASES[operation]} only some nodes; run the command again"
         raise CommandError(message, notes=_describe_failure(report, operation))
-    context.output.print_result(report, f"The key is {_RESULT_PHRASES[operation]} {report['members']} nodes.")
+    message = f"The key is {_RESULT_PHRASES[operation]} {report['members']} nodes."
+    context.output.print_result(report, "No running node had this key." if is_unknown else message)
     _warn_of_unreached(context, report, operation)
     if nodes := report.get("still_accepting"):
         context.note(

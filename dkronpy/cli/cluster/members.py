@@ -20,6 +20,11 @@ if TYPE_CHECKING:
 
 ADDRESS_TAG = "http_addr"
 SCHEME_TAG = "http_scheme"
+_INTERNAL_TAGS = {
+    *("node", "server", "version", "rpc_addr", "port", ADDRESS_TAG, SCHEME_TAG),
+    *("dkron_server", "dkron_version", "dkron_rpc_addr", "dkron_store", "dkron_timezone", "dkron_executors"),
+}
+_DEFAULT_TAGS = {"role": "dkron", "region": "global", "dc": "dc1"}
 
 
 def is_server(member: Member) -> bool:
@@ -30,6 +35,12 @@ def describe_member_role(member: Member, leader: str | None) -> str:
     if member["Name"] == leader:
         return "leader"
     return "server" if is_server(member) else "agent"
+
+
+def describe_tags(member: Member) -> str:
+    """Return the tags that a user has set."""
+    changed = (pair for pair in member["Tags"].items() if pair not in _DEFAULT_TAGS.items())
+    return ", ".join(f"{key}={value}" for key, value in changed if key not in _INTERNAL_TAGS)
 
 
 def describe_limits(member: Member) -> str:
@@ -73,7 +84,7 @@ def connect_to_server(context: CommandContext, current_client: Client, server: M
 def remove_node(context: CommandContext, client: Client, name: str) -> None:
     with report_node_impact(context, client, name, permanent=True):
         client.remove_node(name)
-        context.output.print_result({"removed": name}, f"Removed {name} from the cluster.")
+        context.output.print_result({"removed": name}, f"{name} is out of the cluster.")
 
 
 def _read_address_tag(member: Member, tag: str) -> tuple[str, int]:

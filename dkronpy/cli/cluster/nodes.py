@@ -10,7 +10,7 @@ from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing, state_style
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
-from dkronpy.cli.cluster.members import describe_limits
+from dkronpy.cli.cluster.members import describe_limits, describe_tags
 from dkronpy.cli.cluster.node_impact import describe_impact, report_node_impact
 
 if TYPE_CHECKING:
@@ -47,7 +47,8 @@ def list_nodes(context: CommandContext, _arguments: Namespace) -> None:
         Column("DRAINED SINCE", format_drain_time),
         Column("BY", lambda member: get_drain_field(member, "by")),
         Column("LIMITS", describe_limits, drop_rank=1, min_width=30),
-        keys="Name statusText drained",
+        Column("TAGS", describe_tags, drop_rank=2, min_width=20),
+        keys="Name statusText drained Tags",
     )
     context.output.print_rows(context.client.members(), listing, "No nodes.")
 
@@ -61,9 +62,15 @@ def drain_node(context: CommandContext, arguments: Namespace) -> None:
         else:
             context.output.print_line("\n".join(describe_impact(context, node, impact)) or f"No job needs {node}.")
         return
+    state = f"Node {node} is already drained" if _is_drained(context, node) else f"Drained node {node}"
     with report_node_impact(context, context.client, node):
-        context.output.print_result(context.client.drain(node), f"Drained node {node}: it gets no new runs.")
+        context.output.print_result(context.client.drain(node), f"{state}: it gets no new runs.")
 
 
 def undrain_node(context: CommandContext, arguments: Namespace) -> None:
-    context.output.print_result(context.client.undrain(arguments.node), f"Node {arguments.node} gets runs again.")
+    state = "is no longer drained" if _is_drained(context, arguments.node) else "was not drained"
+    context.output.print_result(context.client.undrain(arguments.node), f"Node {arguments.node} {state}.")
+
+
+def _is_drained(context: CommandContext, node: str) -> bool:
+    return any(member["Name"] == node and member.get("drained") for member in context.client.members())

@@ -5,19 +5,27 @@ A fire is a time at which a job is due. A shadow is a job whose fires are record
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs, state_style
 from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_pairs, add_time
 from dkronpy.cli.base.terminal import format_relative, format_time
-from dkronpy.cli.jobs.details import describe_job, describe_job_state, describe_parents, describe_script
+from dkronpy.cli.jobs.details import (
+    describe_job,
+    describe_job_state,
+    describe_parents,
+    describe_placement,
+    describe_script,
+)
 from dkronpy.cli.jobs.schedules import build_fire_listing
+from dkronpy.client import Conflict, NotFound
 
 if TYPE_CHECKING:
-    from dkronpy.client import Explanation, Job, NearbyFire
+    from dkronpy.client import Execution, Explanation, Job, NearbyFire
 
 _VERDICT_STYLES = {
     **dict.fromkeys(("ran", "will_run"), "green"),
@@ -28,8 +36,8 @@ _VERDICT_STYLES = {
 _NEARBY_FIRE_COUNT: Final = 2
 """How many fires `explain` describes before and after the time."""
 _HELP_SECTIONS: Final = {
-    "to define jobs": ("create", "edit", "apply", "delete", "toggle", "shadow", "detach"),
-    "to run them": ("run", "rerun", "trigger", "backfill", "ping"),
+    "to define jobs": ("create", "edit", "apply", "delete", "enable", "disable", "toggle", "shadow", "detach"),
+    "to run them": ("run", "rerun", "kill", "trigger", "backfill", "ping"),
     "to watch them": ("list", "show", "logs", "next", "explain", "graph"),
     "to hear less of them": ("silence", "unsilence", "ack", "unack"),
 }
@@ -53,6 +61,14 @@ def add_commands(commands: CommandParser) -> None:
         "You can then change and delete it. While the directory defines it too, its server reports a conflict."
     )
     detach.add_argument("name", metavar="JOB")
+
+    for verb, summary in (("enable", "let jobs run by their schedules"), ("disable", "stop the schedules of jobs")):
+        switch = group.add_command(verb, set_disabled, summary)
+        switch.set_defaults(disabled=verb == "disable")
+        switch.add_argument("names", metavar="JOB", nargs="+")
+
+    kill = group.add_command("kill", kill_job, "end a job's running and queued executions; its schedule goes on")
+    kill.add_argument("name", metavar="JOB")
 
     toggle = group.add_command("toggle", toggle_job, "disable an enabled job, or enable a disabled one")
     toggle.add_argument("name", metavar="JOB")
@@ -122,8 +138,10 @@ def build_job_listing(now: datetime) -> Listing:
         Column("EXECUTOR", "executor", drop_rank=7),
         Column("OWNER", "owner", drop_rank=8),
         Column("COMMAND", _get_command, drop_rank=9, min_width=20),
+        Column("DISPLAY NAME", "displayname", drop_rank=10),
+        Column("METADATA", lambda job: format_pairs(job["metadata"]), drop_rank=11, min_width=20),
         keys="name status disabled running schedule timezone next last_success last_error success_count error_count "
-        "executor check waiting missed_count last_missed shadow",
+        "executor check waiting missed_count last_missed shadow tags metadata owner displayname",
     )
 
 
@@ -156,7 +174,13 @@ def show_job(context: CommandContext, arguments: Namespace) -> None:
     # Servers of 0.2.0 have no silences, and don't send `silenced`.
     shows_silences = context.output.format is OutputFormat.PRETTY and "silenced" in job
     silences = context.client.silences(job["name"]) if shows_silences else ()
-    context.output.print_details(job, *describe_job(job, context.now, silences))
+    where = ""
+    if not context.output.format.is_structured:
+        with suppress(NotFound):  # Servers up to 0.3.0 can't tell.
+            where = describe_placement(context.client.placement(job["name"]))
+    context.output.print_details(
+        {**job, "runs": where} if where else job, *describe_job(job, context.now, silences, where)
+    )
 
 
 def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
@@ -178,19 +202,61 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
 
 def detach_job(context: CommandContext, arguments: Namespace) -> None:
     """Detach a job from the directory of files on the servers that defines it, so that the API may change it."""
+    before = context.client.job(arguments.name)
     job = context.client.take_job(arguments.name)
-    context.output.print_result(job, f"Job {job['name']} no longer follows the job directory.")
+    state = "no longer follows the" if before["source"] or before.get("removed_from") else "does not come from a"
+    context.output.print_result(job, f"Job {job['name']} {state} job directory.")
 
 
 def toggle_job(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cli.base.unfinished_runs import note_disabled
-
     job = context.client.toggle_job(arguments.name)
     context.output.print_result(job, f"{'Disabled' if job['disabled'] else 'Enabled'} job {job['name']}.")
+    _note_remaining_runs(context, job)
+
+
+def set_disabled(context: CommandContext, arguments: Namespace) -> None:
+    state = "disabled" if arguments.disabled else "enabled"
+    # Reading all jobs first means that a mistyped name changes nothing.
+    was_disabled = {job["name"]: job["disabled"] for job in map(context.client.job, arguments.names)}
+
+    def describe(job: Job) -> str:
+        name = job["name"]
+        return (
+            f"Job {name} is already {state}."
+            if was_disabled[name] == job["disabled"]
+            else f"{state.title()} job {name}."
+        )
+
+    results = (context.client.set_disabled(name, arguments.disabled) for name in was_disabled)
+    for job in context.output.print_each(results, describe):
+        _note_remaining_runs(context, job)
+
+
+def _note_remaining_runs(context: CommandContext, job: Job) -> None:
+    from dkronpy.cli.base.unfinished_runs import note_disabled
+
     if job["disabled"] and job.get("running") and job["executor"] != "external":
         if job.get("waiting"):
             context.note("Its queued runs are skipped, except those that somebody has asked for.")
         note_disabled(context, job["name"])
+
+
+def kill_job(context: CommandContext, arguments: Namespace) -> None:
+    name = arguments.name
+    # The newest come first, so ending them in this order starts none that waits.
+    unfinished = [*context.client.executions(name, {"status": "queued,dispatched,running", "output_size_limit": "0"})]
+
+    def kill_each() -> Iterator[Execution]:
+        for execution in unfinished:
+            try:
+                yield context.client.kill(name, execution["id"])
+            except Conflict as error:  # It has just ended, or runs outside the cluster.
+                context.warn(f"{execution['id']}: {error}")
+
+    if not context.output.print_each(kill_each(), lambda execution: f"Killing {execution['id']}."):
+        raise CommandError(f"job {name} has no execution to kill", ExitCode.NOT_FOUND)
+    if any(execution["trigger"] == "backfill" for execution in unfinished):
+        context.note(f"To end the rest of its backfill: dkron backfill cancel {name}")
 
 
 def list_next_fires(context: CommandContext, arguments: Namespace) -> None:

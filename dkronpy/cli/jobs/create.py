@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
+from dkronpy.cli.base.files import warn_of_unread_files
 from dkronpy.cli.base.output import format_pairs
 from dkronpy.cli.base.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_relative
@@ -130,6 +131,9 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
     if file := find_local_file(job, ""):
         fix = f"--script {file}" if arguments.dry_run else f"dkron job edit {name} --script {file}"
         context.warn(f"warning: --command: {file} is a file here, which nodes won't find. To send it along: {fix}")
+    elif (arguments.command or "").startswith("@"):
+        context.warn("warning: --command: no file is read, so the command keeps its @. --script FILE sends a script")
+    warn_of_unread_files(context, set=arguments.set)
     if arguments.dry_run:
         print_changes(context, [preview], detailed=True)
         for secret, new in files.secrets.items():
@@ -248,7 +252,7 @@ def _find_option(field: str) -> str:
 def _describe_next_run(job: Job, parents: Sequence[str] | None, preview: Applied, now: datetime) -> str:
     """Say when a new job will run and where."""
     if job["disabled"]:
-        return f"It is disabled: `dkron job toggle {job['name']}` enables it."
+        return f"It is disabled: `dkron job enable {job['name']}` enables it."
     everywhere = "on every node" if job["executor"] == "shell" else f"on every node that can run {job['executor']}"
     where = "" if job["tags"] else f" {everywhere}"
     runs = "would run" if job.get("shadow") else "runs"

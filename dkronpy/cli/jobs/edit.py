@@ -32,7 +32,7 @@ _SHADOW_REMARK: Final = "The job stays a shadow unless you write `shadow: false`
 
 
 def add_commands_to(group: CommandParser) -> None:
-    edit = group.add_command("edit", edit_job, "change a job in an editor, or replace its script")
+    edit = group.add_command("edit", edit_job, "change a job in an editor, or replace its script", aliases=["update"])
     edit.details = _HELP_DETAILS
     edit.examples = [
         "dkron job edit backup",

@@ -83,6 +83,7 @@ def list_backfills(context: CommandContext, _arguments: Namespace) -> None:
         Column("POLICY", "policy", drop_rank=3),
         Column("ASKED", lambda backfill: format_relative(backfill["asked_at"], context.now), drop_rank=4),
         Column("BY", "asked_by", drop_rank=5),
+        Column("PARALLEL", lambda backfill: str(backfill["parallel"]), drop_rank=6, align_right=True),
         keys="job_name state total started in_flight from to policy parallel asked_at asked_by",
     )
     backfills = context.client.backfills()
@@ -95,6 +96,8 @@ def list_backfills(context: CommandContext, _arguments: Namespace) -> None:
 def cancel_backfill(context: CommandContext, arguments: Namespace) -> None:
     backfill = context.client.cancel_backfill(arguments.name)
     remaining = backfill["total"] - backfill["started"]
-    in_flight = f"{backfill['in_flight']} runs are still in flight"
-    message = f"Cancelled: {remaining} fires of {arguments.name} will not run; {in_flight}."
+    in_flight = f"it has {pluralize(backfill['in_flight'], 'run')} in flight"
+    message = (
+        f"The backfill of {arguments.name} is cancelled: {pluralize(remaining, 'fire')} will not run; {in_flight}."
+    )
     context.output.print_result(backfill, message)

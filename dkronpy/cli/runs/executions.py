@@ -30,6 +30,7 @@ _UUID_PATTERN: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 def add_commands(commands: CommandParser) -> None:
     group = commands.add_group("execution", "show and kill executions", aliases=["run"])
+    group.details = "`dkron run` has the same commands. With any other word, `dkron run JOB` means `dkron job run JOB`."
     _add_list_command(group)
 
     for name, run, summary in (
@@ -201,6 +202,7 @@ def show_execution(context: CommandContext, arguments: Namespace) -> None:
         Detail("Trigger", _describe_trigger(execution)),
         Detail("Type", execution["trigger_type"] if execution["trigger_type"] != execution["trigger"] else ""),
         Detail("Description", execution["trigger_description"]),
+        Detail("Data", format_cell(execution.get("trigger_data") or None)),
         Detail("Due", format_time(execution["fire_time"])),
         Detail("For", format_past_time(execution)),
         Detail("Rerun of", execution.get("rerun_of", "")),

@@ -6,7 +6,8 @@ from argparse import Namespace
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import Column, Listing
+from dkronpy.cli.base.files import warn_of_unread_files
+from dkronpy.cli.base.output import Column, Listing, format_pairs
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs
 from dkronpy.cli.base.terminal import format_relative, format_time
 
@@ -46,6 +47,7 @@ def add_commands(commands: CommandParser) -> None:
 
 
 def create_link(context: CommandContext, arguments: Namespace) -> None:
+    warn_of_unread_files(context, env=arguments.env, param=arguments.param)
     fields = {
         "valid_for": arguments.valid_for,
         "once": arguments.once,
@@ -71,7 +73,9 @@ def list_links(context: CommandContext, arguments: Namespace) -> None:
         Column("BY", "created_by", drop_rank=4),
         Column("FAULT", lambda link: link["fault"] or "", drop_rank=1, min_width=20),
         Column("DESCRIPTION", "description", drop_rank=5),
-        keys="job_name id expires_at once uses used_at created_at created_by fault description owner",
+        Column("ENVIRONMENT", lambda link: format_pairs(link["env"]), drop_rank=6, min_width=20),
+        Column("TYPE", "type", drop_rank=7),
+        keys="job_name id expires_at once uses used_at created_at created_by fault description owner env type",
     )
     context.output.print_rows(context.client.links(arguments.job), listing, "No links.")
 
@@ -101,4 +105,4 @@ def _is_owned_by(name: str, link: Link) -> bool:
 
 def _describe_transfer(link: Link) -> str:
     fault = f", but {link['fault']}" if link["fault"] else ""
-    return f"Took over link {link['id']} of job {link['job_name']}{fault}."
+    return f"Link {link['id']} of job {link['job_name']} is yours{fault}."

@@ -6,6 +6,7 @@ from argparse import Namespace
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.files import warn_of_unread_files
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.runs.triggers import add_start_options, await_run, request_once
@@ -39,6 +40,7 @@ def add_commands_to(group: CommandParser) -> None:
 
 
 def rerun_job(context: CommandContext, arguments: Namespace) -> int:
+    warn_of_unread_files(context, param=arguments.param)
     id = arguments.id
     if id == "":
         raise CommandError("RUN is empty: name a run, or leave it out to repeat the newest failure", ExitCode.USAGE)
@@ -66,11 +68,12 @@ def rerun_job(context: CommandContext, arguments: Namespace) -> int:
     run = rerun["run"]
     where = join_names(rerun["nodes"]) or "the nodes that its tags pick"
     plan = f"again for {format_time(rerun['scheduled_time'])} on {where}"
+    state = "was already requested to run" if context.client.replayed else "will run"
     if run is None:
         context.output.print_result(rerun, f"Job {arguments.name} would run {plan}.")
     elif arguments.follow or arguments.wait:
-        context.warn(f"{arguments.name} runs {plan}")
+        context.warn(f"{arguments.name} {state} {plan}")
         return await_run(context, arguments, run["group"])
     else:
-        context.output.print_result(rerun, f"Job {arguments.name} will run {plan}, as run {run['run_id']}.")
+        context.output.print_result(rerun, f"Job {arguments.name} {state} {plan}, as run {run['run_id']}.")
     return ExitCode.OK

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, TypeVar
 
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
+from dkronpy.cli.base.files import warn_of_unread_files
 from dkronpy.cli.base.output import Column, Listing, format_pairs
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, parse_count, parse_time
 from dkronpy.cli.base.terminal import format_relative, format_time
@@ -159,6 +160,7 @@ def add_commands(commands: CommandParser) -> None:
 
 
 def run_job(context: CommandContext, arguments: Namespace) -> int:
+    warn_of_unread_files(context, env=arguments.env, param=arguments.param)
     trigger_fields = {name: getattr(arguments, name, None) for name in ("at", "type", "description")}
 
     def send(key: str) -> int:
@@ -171,7 +173,8 @@ def run_job(context: CommandContext, arguments: Namespace) -> int:
         return await_run(context, arguments, group)
     then = f" at {format_time(trigger_fields['at'])}" if trigger_fields["at"] else " now"
     triggered = {"job_name": arguments.name, "group": group, "run_id": str(group)}
-    context.output.print_result(triggered, f"Job {arguments.name} will run{then} as group {group}.")
+    state = "was already requested" if context.client.replayed else f"will run{then}"
+    context.output.print_result(triggered, f"Job {arguments.name} {state} as group {group}.")
     return ExitCode.OK
 
 

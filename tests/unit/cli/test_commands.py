@@ -77,7 +77,7 @@ def test_keygen_prints_only_a_new_key(dkron: Dkron) -> None:
 
 def commands(dkron: Dkron, *path: str) -> list[str]:
     """Return the commands that a help text lists."""
-    text = dkron(*path, "--help").out
+    text = dkron("help", "--all", *path).out
     return re.findall(r"^  (\w[\w-]*)", text[: text.index("\noptions:\n")], re.MULTILINE)
 
 
@@ -342,7 +342,8 @@ def test_deleting_stops_at_a_missing_job(dkron: Dkron, server: FakeServer) -> No
 
 def test_taking_a_job_over(dkron: Dkron, server: FakeServer) -> None:
     server.on("PATCH", "/v1/jobs/a", make_job("a"))
-    assert mentions(dkron("job", "take", "a").out, "Job a…job directory")
+    server.on("GET", "/v1/jobs/a", make_job("a", source="/etc/jobs"))
+    assert mentions(dkron("job", "take", "a").out, "Job a no longer…job directory")
     assert (server.requests[-1].query, server.requests[-1].body) == ({"take": "true"}, {})
 
 
@@ -672,6 +673,7 @@ def test_leave_only_stops_the_named_node(dkron: Dkron, server: FakeServer) -> No
 def test_leave_pause_and_unpause(dkron: Dkron, server: FakeServer) -> None:
     server.on("GET", "/v1", {"agent": {"name": "n1"}})
     server.on("POST", "/v1/leave", [])
+    server.on("GET", "/v1/pause", {"paused": False})
     server.on("POST", "/v1/pause", {"paused": True})
     server.on("POST", "/v1/unpause", {"paused": False})
 
@@ -684,6 +686,7 @@ def test_leave_pause_and_unpause(dkron: Dkron, server: FakeServer) -> None:
 def test_pause_and_unpause_say_what_it_costs(dkron: Dkron, server: FakeServer) -> None:
     lost = {"job": "payout", "due": "2026-11-21T11:00:00Z", "urgent": True, "last": True}
     others = [lost | {"job": f"job{number}", "urgent": False, "last": False} for number in range(30)]
+    server.on("GET", "/v1/pause", {"paused": False})
     server.on("POST", "/v1/pause", {"paused": True, "urgent_jobs": 2})
     server.on("POST", "/v1/unpause", {"paused": False, "skipped_jobs": 31, "skipped": [lost, *others]})
 
@@ -785,6 +788,7 @@ def test_drain_and_leave_say_what_they_stop(dkron: Dkron, server: FakeServer) ->
     assert "missed" not in said.splitlines()[-1]
     assert json.loads(dkron("node", "drain", "n2", "--dry-run", "--format=json").out) == impact
     assert server.seen("POST") == []
+    server.on("GET", "/v1/members", [])
     assert dkron("node", "drain", "n2").err == said
     assert "42 jobs have no node:\n  a: due in 5m\n" in dkron("leave").err
     server.on("GET", "/v1/nodes/n2/impact", problem(500, "it broke"))
@@ -853,6 +857,7 @@ def test_keyring_names_the_nodes_that_it_did_not_reach(
 
 
 def test_keyring_says_where_a_removed_key_still_works(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/keyring", key_report())
     server.on("POST", "/v1/keyring/remove", key_report(still_accepting=["n2"]))
     result = dkron("keyring", "remove", "a2V5")
     assert result.code == 0

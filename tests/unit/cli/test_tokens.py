@@ -62,5 +62,5 @@ def test_take_over_all_links_of_an_owner(dkron: Dkron, server: FakeServer) -> No
     for link in links:
         server.on("PUT", f"/v1/jobs/backup/links/{link['id']}/owner", {**link, "fault": None})
     result = dkron("link", "take", "--owner", "ann")
-    assert re.findall(r"link (\w+) .*job (\w+)", result.out) == [("a", "backup"), ("b", "backup")]
+    assert re.findall(r"Link (\w+) .*job (\w+)", result.out) == [("a", "backup"), ("b", "backup")]
     assert [dkron("link", "take", *words).code for words in ((), ("backup",), ("--owner", "nobody"))] == [2, 2, 3]

@@ -190,7 +190,7 @@ def test_a_kind_of_a_newer_server_is_shown(dkron: Dkron, server: FakeServer) -> 
 def test_what_a_channel_lacks_is_said_at_once(dkron: Dkron, server: FakeServer) -> None:
     server.on("PUT", "/v1/channels/ops", CHANNEL | {"fault": "there is no mail server"})
     result = dkron("channel", "set", "ops", "--mail", "a@b")
-    assert (result.code, result.out) == (0, "Saved channel ops.\n")
+    assert (result.code, result.out) == (0, "Channel ops is saved.\n")
     assert mentions(result.err, "channel ops…no mail server")
 
 

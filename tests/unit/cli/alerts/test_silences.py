@@ -44,7 +44,9 @@ BACKUP = SILENCE | {"id": "b", "jobs": ["backup"]}
 )
 def test_each_name_gets_a_silence(dkron: Dkron, server: FakeServer, command: str, bodies: list[Any]) -> None:
     server.on("POST", "/v1/silences", SILENCE)
-    assert dkron(*command.split()).code == 0
+    server.on("GET", "/v1/members", [{"Name": "n1"}])
+    result = dkron(*command.split())
+    assert (result.code, "no node is called n2" in result.err) == (0, "n2" in command)
     assert [request.body for request in server.seen("POST")] == bodies
 
 

@@ -100,7 +100,7 @@ def test_options_override_what_a_command_has_by_default(dkron: Dkron, server: Fa
     [
         ((), {}, "you start…every node"),
         (("--after", "b"), {"tags": {"role": "web:1"}}, "It runs after b."),
-        (("--disabled",), {"disabled": True}, "disabled…dkron job toggle a"),
+        (("--disabled",), {"disabled": True}, "disabled…dkron job enable a"),
     ],
 )
 def test_it_says_when_the_job_runs(
