@@ -40,7 +40,9 @@ from dkronpy.cluster.metrics import Metrics, statsd
 from dkronpy.cluster.metrics.gauges import DiskGauges
 from dkronpy.cluster.node import fault_rpc, leader_session
 from dkronpy.cluster.node.cluster_fence import ClusterFence
+from dkronpy.cluster.node.local_status import LocalStatus, serve_status
 from dkronpy.cluster.node.node import Node
+from dkronpy.cluster.node.reachability import Reachability
 from dkronpy.cluster.replication.data_directory import Membership, ReplicationError
 from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.cluster.rpc import tls as rpc
@@ -147,7 +149,10 @@ class Agent:
         self._server: Server | None = None
         self._status_tasks: set[asyncio.Task[None]] = set()
         """The tasks that log the status. The event loop only keeps weak references to tasks."""
-        self._diagnostics = NodeDiagnostics(self._node, self._certificates, settings.data_dir)
+        self._reachability = Reachability(settings.node_name, self._gossip, self._nodes)
+        self._diagnostics = NodeDiagnostics(self._node, self._certificates, settings.data_dir, self._reachability)
+        self._diagnostics.hints = startup.advise_on_loopback(settings, in_container=startup.is_in_container())
+        self._is_ready = False
         if settings.server:
             context = ServerContext(
                 settings.node_name,
@@ -231,6 +236,8 @@ class Agent:
     async def start(self, stack: AsyncExitStack) -> None:
         """Open all components. The stack closes them in reverse order. Raises StartError."""
         settings = self.settings
+        for hint in self._diagnostics.hints:
+            log.warning("%s", hint)
         for sink in self._metrics.sinks:
             stack.callback(sink.close)
         startup.create_private_directory(settings.data_dir)
@@ -314,6 +321,7 @@ class Agent:
     async def _serve(self, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
         settings = self.settings
         await listen(listeners, self._build_rpc_app(), settings.bind_host, settings.rpc_port, self._certificates.rpc)
+        listeners.callback((await serve_status(self._local_status)).close)
         if self._server is None:
             freeze_and_enable_gc()
             log.info("dkron %s runs jobs", __version__)
@@ -359,7 +367,9 @@ class Agent:
         async with AsyncExitStack() as temporary:
             # `cancel` returns false for a task that has already finished.
             if not needs_peers.cancel():
-                app = waiting_app(server.describe_wait, services)
+                app = waiting_app(
+                    lambda: "; ".join([server.describe_wait(), *self._diagnostics.network_problems()]), services
+                )
                 await listen(temporary, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
                 await asyncio.wait(ready_or_stop, timeout=MAX_READY_DELAY_SECONDS, return_when=asyncio.FIRST_COMPLETED)
                 if not ready.done():
@@ -368,6 +378,7 @@ class Agent:
         return not ready.cancel() and ready.exception() is None
 
     async def _wait_until_stopped(self) -> None:
+        self._is_ready = True
         self._systemd.notify_ready()
         await self._stop.wait()
         self._systemd.notify_stopping()
@@ -386,6 +397,22 @@ class Agent:
         return app
 
     # ---- the cluster
+
+    def _local_status(self) -> LocalStatus:
+        issues = list(self._health.issues)
+        if self._server is not None and not self._is_ready:
+            issues = [self._server.describe_wait()]
+        elif not any(node.is_server and node.is_alive for node in self._nodes()):
+            issues.append("this node sees no server: --retry-join must name one that runs")
+        elif not self._node.session:
+            issues.append("no leader has connected to this node: if this lasts, run dkron status on a server")
+        elif self._reachability.is_checking():
+            issues.append("the servers have not tried this node's ports yet")
+        if len(self._nodes()) == 1:
+            issues += self._gossip.join_errors
+        closed = self._reachability.problems()
+        warnings = [warning for warning in self._diagnostics.warnings() if warning not in closed]
+        return LocalStatus(self.settings.node_name, self.settings.server, closed, issues, warnings)
 
     def _admit_leader(self, store: store_id.StoreId) -> str | None:
         """Return why this node rejects a leader that uses this store, or None to accept the leader."""

@@ -2,27 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from dkronpy.agent.listening import NodeCertificates
 from dkronpy.agent.status import DiskMonitor
 from dkronpy.agent.zones import HostZoneMonitor
 from dkronpy.cluster.node.node import Node
+from dkronpy.cluster.node.reachability import Reachability
 from dkronpy.core.model.faults import Faults, HealthCheck, NodeCheck
 
 
 class NodeDiagnostics:
     """Asks the components of a node for their faults."""
 
-    def __init__(self, node: Node, certificates: NodeCertificates, data_dir: Path) -> None:
+    def __init__(self, node: Node, certificates: NodeCertificates, data_dir: Path, reachability: Reachability) -> None:
+        self.reachability = reachability
         self._node = node
         self._certificates = certificates
         self._server_faults: Callable[[], Faults] = dict
         self._server_warnings: Callable[[], list[str]] = list
         self._disk = DiskMonitor(data_dir.absolute())
         self._zone = HostZoneMonitor()
-        self.background_tasks = [self._disk.run, self._zone.run]
+        self.background_tasks = [self._disk.run, self._zone.run, reachability.run]
+        self.hints: Sequence[str] = ()
+        """What the settings lack for the cluster that they seem to be meant for."""
         self.invalid_settings: list[str] = []
         """Why the configuration was not applied at the last HUP."""
         self.checks: dict[str, HealthCheck] = {check.name: check for check in self._build_checks()}
@@ -103,11 +107,14 @@ class NodeDiagnostics:
     def report(self) -> Faults:
         """Return the faults to report to the servers. They include risks, such as a nearly full disk."""
         probed = {name: check.probe() for name, check in self.checks.items() if isinstance(check, NodeCheck)}
-        return {**self.faults(), **probed}
+        return {**self.faults(), **probed, "unreachable": self.reachability.problems()}
+
+    def network_problems(self) -> list[str]:
+        return [*self.reachability.problems(), *self.hints]
 
     def warnings(self) -> list[str]:
         """Return warnings about coming faults. They leave out details, because reading them needs no permission."""
         warnings = self._certificates.warnings() + self._disk.faults + self._zone.faults + self._node.deaths.warnings()
         if self.invalid_settings:
             warnings.append("the new configuration is invalid, the old one stays in use: the log says why")
-        return [*warnings, *self._server_warnings()]
+        return [*warnings, *self.network_problems(), *self._server_warnings()]

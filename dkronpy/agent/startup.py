@@ -137,6 +137,33 @@ def check_port(host: str, port: int, purpose: str) -> None:
         raise StartError(f"{problem}; choose another address") from error
 
 
+def is_in_container() -> bool:
+    return "KUBERNETES_SERVICE_HOST" in os.environ or any(map(os.path.exists, ("/.dockerenv", "/run/.containerenv")))
+
+
+def advise_on_loopback(settings: Settings, *, in_container: bool) -> list[str]:
+    """Say what to add if a node that is meant for a network only listens on loopback by default. Dkron's chart and
+    compose file rely on open ports, but have neither a key nor tokens, so anybody could run commands through them."""
+    given = settings.model_fields_set
+    if seeds := [*settings.join, *settings.retry_join]:
+        is_networked = not all(isinstance(seed, HostPort) and seed.is_loopback for seed in seeds)
+    else:
+        is_networked = in_container and "bootstrap_expect" in given
+    hints: list[str] = []
+    if is_networked and "bind_addr" not in given:
+        key = "" if settings.encrypt else ", and DKRON_ENCRYPT to the same key from dkron keygen"
+        hints.append(
+            "other machines and containers can't reach this node, because it only listens on loopback: on every node, "
+            f"set DKRON_BIND_ADDR=0.0.0.0{key}"
+        )
+    if is_networked and in_container and settings.server and "http_addr" not in given:
+        hints.append(
+            "probes and users outside this container can't reach the API: set DKRON_HTTP_ADDR=:8080, and either "
+            "DKRON_HTTP_TOKEN_FILE, or DKRON_ALLOW_UNAUTHENTICATED=true to let everyone run commands"
+        )
+    return hints
+
+
 # ---- The node's *limits*: which users, executors and commands its jobs may use.
 
 USER_LOOKUP_TIMEOUT_SECONDS: Final = 5.0

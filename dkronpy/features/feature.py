@@ -13,6 +13,7 @@ from dkronpy.api.base.routing import Resource
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.leader.resources import FireSuspension, TermContext, TermTask
 from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import Handler
@@ -124,6 +125,8 @@ class FeatureHost:
     """Returns the seconds by which each node's clock is ahead. Only the leader knows them."""
     failing_store_members: Callable[[], Mapping[str, str]]
     """Returns a message for each member of the store that does not work."""
+    closed_ports: Mapping[str, PortReport]
+    """The nodes that run, but that this server can't reach on every port. Gossip may report them as failed."""
 
     features: list[Feature] = field(default_factory=list)
 

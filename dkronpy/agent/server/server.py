@@ -98,6 +98,7 @@ class Server:
             all_faults=diagnostics.report,
             clock_offsets=self._node_offsets,
             failing_store_members=storage.list_failing_members,
+            closed_ports=diagnostics.reachability.others.closed,
         )
         self.features = host.build(context.features)
         # A feature can put all scheduling on hold, as a standby cluster does.
@@ -257,6 +258,7 @@ class Server:
             faults=issues,
             warnings=warnings,
             stale_since=lambda: None if self.mirror.healthy else self.mirror.last_change,
+            closed_ports=self._context.diagnostics.reachability.others.closed,
         )
 
     def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:

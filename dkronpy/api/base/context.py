@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Container, Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import NamedTuple, Protocol
 
@@ -18,6 +18,7 @@ from dkronpy.api.base.streams import SseStreams
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.cluster.replication.data_directory import Membership
 from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.core.model.auth.roles import Permission, Refusal, find_refusals
@@ -102,6 +103,8 @@ class Services:
     faults: Callable[[], Sequence[str]]
     warnings: Callable[[], Sequence[str]]
     stale_since: Callable[[], TimeNs | None]
+    closed_ports: Mapping[str, PortReport] = field(default_factory=dict[str, PortReport])
+    """The nodes that run, but that this server can't reach on every port."""
 
 
 # ---- What features add to the core's routes.

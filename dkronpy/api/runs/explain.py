@@ -180,7 +180,11 @@ class _FireExplainer(ContextUser):
     def explain_moment(self, edits: Sequence[Edit], moment: JobMoment) -> VerdictText:
         job = moment.job
         if moment.executions:
-            return explain_run(moment.run, job, self._context.shown_pause, self._show)
+            text = explain_run(moment.run, job, self._context.shown_pause, self._show)
+            lacks_node = any(one.reason == Reason.NO_TARGET or one.state is ExecutionState.MISSED for one in moment.run)
+            if lacks_node and (cut_off := self._find_cut_off(candidates_of(self._services).for_job(self._job))):
+                return text._replace(details=f"At present, {cut_off[min(cut_off)]}. {text.details}".strip())
+            return text
         if job is None:
             return explain_no_job(edits, moment.start, self._show)
         if moment.fire is not None:
@@ -282,16 +286,28 @@ class _FireExplainer(ContextUser):
         if job.is_external:
             words = f"its host will run it, and has {format_duration(job.grace)} to report that"
             return VerdictText(FireVerdict.WILL_RUN, words)
-        if not fit.in_session:
+        cut_off = self._find_cut_off(fit)
+        nodes = [name for name in fit.in_session if name not in cut_off]
+        if cut_off and not nodes:
+            return _will_not_run(f"because {cut_off[min(cut_off)]}")
+        if not nodes:
             return _explain_missing_node(job, fit, fit.absent_labels or unknown_last_node(state, candidates))
-        words = f"it will run on {_list_nodes(job, fit.in_session)}"
+        words = f"it will run on {_list_nodes(job, nodes)}"
         if self._cluster.leader() is None:
             words += ", once a server leads the cluster"
         in_flight = any(not run.value.state.is_final for run in self._mirror.executions.get(job.name, {}).values())
         more = [_describe_reserved_nodes(fit)] if fit.refusing else []
+        if cut_off:
+            more.append(f"{join_names_with_verb(sorted(cut_off), 'is', 'are')} unreachable: see dkron status.")
         if in_flight and job.concurrency is not Concurrency.ALLOW:
             more.append(f"If the current run is still running then, {_OVERLAP_WORDS[job.concurrency]}.")
         return VerdictText(FireVerdict.WILL_RUN, words, " ".join(more))
+
+    def _find_cut_off(self, fit: MatchingNodes) -> dict[str, str]:
+        """Return the problem of each of a job's nodes that gets no runs because of closed ports."""
+        matching = {*fit.alive, *(name for name, remark in fit.absent if not remark)}
+        closed = self._services.closed_ports.items()
+        return {name: ports.problem for name, ports in closed if ports.blocks_runs and name in matching}
 
     def _explain_unrecorded(self, job: Job, fire: TimeNs) -> VerdictText:
         """Explain a past fire that has no record."""

@@ -27,11 +27,12 @@ from dkronpy.cli.cluster.members import (
 )
 from dkronpy.cli.cluster.node_impact import report_node_impact
 from dkronpy.cli.cluster.servers import warn_if_quorum_lost
-from dkronpy.client import NotFound, Refused, Unavailable, Unreachable, Untrusted
+from dkronpy.client import DEFAULT_URL, NotFound, Refused, Unavailable, Unreachable, Untrusted
 from dkronpy.util.net.hosts import join_host_port
 
 if TYPE_CHECKING:
     from dkronpy.client import Member, Pause, Silence
+    from dkronpy.cluster.node.local_status import LocalStatus
 
 _ELECTION_WAIT_SECONDS: Final = 10.0
 """`status` waits this long for a leader, because an election takes a moment after a start or a failover."""
@@ -50,6 +51,7 @@ def add_commands(commands: CommandParser) -> None:
     status.details = "Exits with 1 if the server is not healthy, and with 4 if there is no leader."
     status.examples = ["dkron status --api http://10.0.0.1:8080", "dkron status --wait && dkron apply jobs.yml"]
     add_flag(status, "--wait", "wait up to a minute for a server that is still starting")
+    add_flag(status, "--local", "show whether this machine's node has joined and can be reached; needs no server")
     commands.add_command("members", list_members, "list the nodes of the cluster")
     raft = commands.add_group("raft", "show and remove the servers that elect the leader")
     peers = raft.add_command(
@@ -77,7 +79,17 @@ def add_commands(commands: CommandParser) -> None:
 
 
 def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
-    healthy, health = _wait_for_health(context, starting=arguments.wait)
+    if arguments.local:
+        return _show_local_nodes(context, wait=arguments.wait)
+    try:
+        healthy, health = _wait_for_health(context, starting=arguments.wait)
+    except Unreachable as error:
+        from dkronpy.cluster.node.local_status import read_local_nodes  # slow to load
+
+        for node in read_local_nodes() if context.url == DEFAULT_URL else ():
+            for line in _describe_local_node(node):
+                error.add_note(line)
+        raise
     pause = context.client.paused()
     leader = health.get("leader_name")
     issues: list[str] = health.get("issues", [])
@@ -108,6 +120,31 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
     if not leader:
         return ExitCode.UNREACHABLE
     return ExitCode.OK if healthy else ExitCode.FAILED
+
+
+def _show_local_nodes(context: CommandContext, *, wait: bool) -> ExitCode:
+    from msgspec.structs import asdict
+
+    from dkronpy.cluster.node.local_status import read_local_nodes  # slow to load
+
+    deadline = time.monotonic() + (_STARTUP_WAIT_SECONDS if wait else 0)
+    while True:
+        nodes = read_local_nodes()
+        is_healthy = all(node.is_healthy for node in nodes)
+        if (nodes and is_healthy) or time.monotonic() >= deadline:
+            break
+        time.sleep(0.2)
+    if not nodes:
+        raise CommandError("no node answers on this machine: start it, or read its log", ExitCode.UNREACHABLE)
+    text = "\n".join(line for node in nodes for line in _describe_local_node(node))
+    context.output.print_result({"healthy": is_healthy, "nodes": [*map(asdict, nodes)]}, text)
+    return ExitCode.OK if is_healthy else ExitCode.FAILED
+
+
+def _describe_local_node(node: LocalStatus) -> list[str]:
+    state = "has joined, and can be reached." if node.is_healthy else "is unhealthy:"
+    title = f"This machine's {'server' if node.server else 'agent'} {node.node} {state}"
+    return [title, *(f"  {text}" for text in (*node.closed, *node.issues, *node.warnings))]
 
 
 def _wait_for_health(context: CommandContext, *, starting: bool) -> tuple[bool, dict[str, Any]]:

@@ -25,6 +25,7 @@ _FILE_INFO = SettingInfo(SettingGroup.NODE, "FILE", _FILE_HELP)
 _FILE_DEFAULT = "dkron.yml, .yaml, .json or .toml in /etc/dkron, ~/.dkron or ./config"
 CONFIG_FILE_KEY = SettingKey("config", "config", ValueKind.ONE, _FILE_INFO, _FILE_DEFAULT)
 """The only key that a file can't hold."""
+_DKRON_CHART_FILE = Path("/etc/dkron/dkron.yaml")
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +56,11 @@ def load(
     flags = sources.read_flags(argv, all_keys, diagnostics, positional_arguments)
     overrides = sources.read_environment(environ, all_keys, diagnostics) | flags
     directories = config_directories(environ) if search is None else search
-    path = _choose_file(overrides.pop("config", None), directories, diagnostics)
+    config = overrides.pop("config", None)
+    if config is not None and _is_placeholder_of_dkrons_chart(config, environ):
+        diagnostics.warnings.append(f"{config.source}: ignored, because {config.value} does not exist")
+        config = None
+    path = _choose_file(config, directories, diagnostics)
     raw = overrides if path is None else sources.read_file(path, SETTING_KEYS.values(), diagnostics) | overrides
     raw = dict(_printable_values(raw, diagnostics))
     tokens = _load_tokens(raw.get("http-token-file"), diagnostics)
@@ -117,6 +122,13 @@ def config_directories(environ: Mapping[str, str]) -> list[Path]:
     """Return where configuration files are looked for, in order."""
     home = environ.get("HOME")
     return [Path("/etc/dkron"), *([Path(home) / ".dkron"] if home else []), Path("config")]
+
+
+def _is_placeholder_of_dkrons_chart(config: RawSetting, environ: Mapping[str, str]) -> bool:
+    """Dkron's Helm chart names a file without mounting anything. Any other missing file is an error, because it may
+    hold limits that the node must not run without."""
+    is_chart = "KUBERNETES_SERVICE_HOST" in environ and config.value == str(_DKRON_CHART_FILE)
+    return is_chart and not os.path.lexists(_DKRON_CHART_FILE.parent)
 
 
 def _choose_file(config: RawSetting | None, search: Sequence[Path], diagnostics: ConfigDiagnostics) -> Path | None:

@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import secrets
 import socket
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from functools import partial
 from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
 from dkronpy.cluster.gossip import context
-from dkronpy.cluster.gossip.codec import framing
+from dkronpy.cluster.gossip.codec import framing, messages
 from dkronpy.cluster.gossip.codec.framing import GossipKeyring, PushPull, StreamMessage, make_packet, make_stream
 from dkronpy.cluster.gossip.codec.messages import GossipAck, GossipAddress, GossipPing, StreamRefusal, UserMessage
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
 from dkronpy.cluster.gossip.context import Effect, RejectedError, UnreachableError
 from dkronpy.cluster.gossip.serf.serf import Serf
+from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4, address_family, bind_socket
 
@@ -39,6 +41,9 @@ _LARGE_STREAM_BYTES: Final = 1 << 14
 _LARGE_STATE_NODES: Final = 50
 """States with more nodes are encoded in a thread."""
 _RECEIVE_BUFFER_BYTES: Final = 2 << 20
+_REQUEST_PREFIX: Final = b"\xd0"
+"""Begins the message of `ask`. Serf has no such kind of message, so other programs and older releases ignore it."""
+_PING_ATTEMPTS: Final = 4
 
 
 class GossipDriver:
@@ -72,6 +77,11 @@ class GossipDriver:
         self._server: asyncio.Server | None = None
         self._dropped = 0
         self._refused = 0
+        self._awaited_acks: dict[int, asyncio.Event] = {}
+        self.on_ping: Callable[[str], None] = lambda _name: None
+        """Gets the sender's name of each ping that arrives by UDP."""
+        self.on_request: Callable[[bytes, str], Awaitable[bytes]] | None = None
+        """Answers another node's `ask`, given the request and the host that it came from."""
 
     # ---- starting and stopping
 
@@ -155,6 +165,10 @@ class GossipDriver:
     def _receive(self, data: bytes, sender: GossipAddress) -> None:
         try:
             for message in framing.read_packet(data, self._keyring):
+                if isinstance(message, GossipAck) and message.seq_no in self._awaited_acks:
+                    self._awaited_acks[message.seq_no].set()
+                elif isinstance(message, GossipPing):
+                    self.on_ping(message.source_node)
                 self._serf.handle(message, sender)
         except CodecError as error:
             log.debug("rejected a datagram from %s: %s", sender, error)
@@ -204,6 +218,36 @@ class GossipDriver:
         else:
             self._tasks.create_task(work)
 
+    # ---- tests of the network, which don't affect the membership
+
+    async def ping_by_udp(self, member: Member, timeout_seconds: float) -> bool:
+        host, port = self._serf.address
+        ping = GossipPing(secrets.randbits(32), member.name, messages.ip_bytes(host), port, self._serf.name)
+        packet = context.SendPacket(_address_of(member), (messages.encode_message(ping),), crc=False)
+        answered = self._awaited_acks[ping.seq_no] = asyncio.Event()
+        try:
+            for _ in range(_PING_ATTEMPTS):
+                self._send(packet)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(timeout_seconds / _PING_ATTEMPTS):
+                        return await answered.wait()
+            return False
+        finally:
+            del self._awaited_acks[ping.seq_no]
+
+    async def ping_by_tcp(self, member: Member, timeout_seconds: float) -> bool:
+        try:
+            await self._request(_address_of(member), GossipPing(0, member.name), int(timeout_seconds * SECOND))
+        except UnreachableError:
+            return False
+        return True
+
+    async def ask(self, member: Member, request: bytes, timeout_seconds: float) -> bytes:
+        """Return the answer of the member's `on_request`. Raises UnreachableError."""
+        message = UserMessage(_REQUEST_PREFIX + request)
+        response = await self._request(_address_of(member), message, int(timeout_seconds * SECOND))
+        return response.body if isinstance(response, UserMessage) else b""
+
     # ---- outgoing TCP streams
 
     async def push_pull(self, to: GossipAddress, *, join: bool = False) -> None:
@@ -222,7 +266,7 @@ class GossipDriver:
         try:
             await self.push_pull(to)
         except UnreachableError as error:
-            log.info("push/pull failed: %s", error)
+            log.debug("push/pull failed: %s", error)
 
     async def _stream_ping(self, effect: context.StreamPing) -> None:
         try:
@@ -272,16 +316,16 @@ class GossipDriver:
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = writer.get_extra_info("peername")
         try:
-            async with self._reading, asyncio.timeout(self._serf.profile.stream_timeout / SECOND):
+            async with self._reading, asyncio.timeout(self._serf.profile.stream_timeout / SECOND) as timeout:
                 try:
-                    await self._respond(await self._read(reader), writer)
+                    await self._respond(await self._read(reader), writer, timeout)
                 except CodecError as error:
                     log.warning("rejected a stream from %s: %s", peer, error)
                     await self._write(writer, StreamRefusal(str(error)))
         except OSError as error:
             log.debug("a stream from %s ended early: %r", peer, error)
 
-    async def _respond(self, message: StreamMessage, writer: asyncio.StreamWriter) -> None:
+    async def _respond(self, message: StreamMessage, writer: asyncio.StreamWriter, timeout: asyncio.Timeout) -> None:
         match message:
             case PushPull():
                 await self._write(writer, self._serf.state())
@@ -289,6 +333,11 @@ class GossipDriver:
             case GossipPing():
                 if message.node in ("", self._serf.name):
                     await self._write(writer, GossipAck(message.seq_no))
+            case UserMessage(body) if body.startswith(_REQUEST_PREFIX) and self.on_request is not None:
+                timeout.reschedule(None)  # the handler has its own time limits
+                host, *_ = writer.get_extra_info("peername") or [""]
+                response = await self.on_request(body.removeprefix(_REQUEST_PREFIX), host.removeprefix("::ffff:"))
+                await self._write(writer, UserMessage(response))
             case UserMessage():
                 self.apply(lambda: self._serf.receive(message.body))
             case _:
@@ -310,6 +359,10 @@ class GossipDriver:
         large = isinstance(message, PushPull) and len(message.nodes) > _LARGE_STATE_NODES
         writer.write(await asyncio.to_thread(make) if large else make())
         await writer.drain()
+
+
+def _address_of(member: Member) -> GossipAddress:
+    return GossipAddress(member.addr, member.port)
 
 
 def _should_log(count: int) -> bool:

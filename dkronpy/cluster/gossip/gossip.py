@@ -120,6 +120,8 @@ class Gossip:
         self.join_rejection: str | None = None
         """Why the last `join` failed, if a node rejected this one; otherwise empty. None until a `join` has ended."""
         self._rejection = ""
+        self.join_errors: list[str] = []
+        """The different reasons why attempts to join have failed since this node last joined, oldest first."""
         self.seeds: set[GossipAddress] = set()
         """The addresses that the last `join` was given."""
         self.key_mismatches: set[GossipAddress] = set()
@@ -155,14 +157,14 @@ class Gossip:
         except TagsError as error:
             sockets.close()
             raise GossipError(str(error)) from error
-        self._driver = GossipDriver(self._serf, keyring=self._keyring, clock=self._clock, on_effect=self._on_effect)
-        await self._driver.open(sockets)
+        self.driver = GossipDriver(self._serf, keyring=self._keyring, clock=self._clock, on_effect=self._on_effect)
+        await self.driver.open(sockets)
 
     async def run(self) -> None:
         """Gossip until cancelled. Raises NameTakenError, in an exception group, if another node has the same name."""
         self._name_lost = asyncio.get_running_loop().create_future()
         async with asyncio.TaskGroup() as tasks:
-            start_critical_task(tasks, self._driver.run(), "gossip")
+            start_critical_task(tasks, self.driver.run(), "gossip")
             start_critical_task(tasks, self._notify_changes(), "report changed members")
             start_critical_task(tasks, self._save_members(), "save the members")
             start_critical_task(tasks, self._save_keys(), "save the keyring")
@@ -173,12 +175,12 @@ class Gossip:
 
     def close(self) -> None:
         """Close the sockets without telling the other members."""
-        self._driver.close()
+        self.driver.close()
 
     def announce_stop(self) -> None:
         """Tell the other members that this node is stopping, without waiting. They see it as failed at once, and so
         still expect it back."""
-        self._driver.apply(self._serf.stop)
+        self.driver.apply(self._serf.stop)
 
     async def leave(self, *, forget: bool = False) -> None:
         """Tell the other members that this node is leaving, and wait until they know, for about ten seconds at most.
@@ -189,7 +191,7 @@ class Gossip:
                 await asyncio.to_thread(self._files.delete_members)
         if not self._leaving:
             self._leaving = True
-            self._driver.apply(self._serf.leave)
+            self.driver.apply(self._serf.leave)
         await self._left.wait()
 
     # ---- members
@@ -211,14 +213,14 @@ class Gossip:
     def set_tags(self, tags: Mapping[str, str]) -> None:
         """Change this node's tags. Raises GossipError if they are too large."""
         try:
-            self._driver.apply(lambda: self._serf.set_tags(tags))
+            self.driver.apply(lambda: self._serf.set_tags(tags))
         except TagsError as error:
             raise GossipError(str(error)) from error
 
     def force_leave(self, name: str) -> None:
         """Make a failed member count as left on all nodes, also on those that know it while this one doesn't. A member
         that is alive stays, and a node of that name can join again."""
-        self._driver.apply(lambda: self._serf.force_leave(name))
+        self.driver.apply(lambda: self._serf.force_leave(name))
 
     async def join(self, addresses: Iterable[tuple[str, int]]) -> int:
         """Resolve these names, and join through all of them at once. Returns how many nodes answered, not counting this
@@ -228,7 +230,7 @@ class Gossip:
             try:
                 resolved.update(dict.fromkeys(await resolve(host, port)))
             except UnreachableError as error:
-                log.warning("can't join: %s", error)
+                self._note_join_error(error)
         resolved.pop(self.address, None)  # every node may have the same list, which then includes itself
         self.seeds = set(resolved)
         self._rejection = ""
@@ -253,17 +255,29 @@ class Gossip:
         try:
             await self._exchange_members(address)
         except UnreachableError as error:
-            log.warning("can't join: %s", error)
+            self._note_join_error(error)
             if isinstance(error, RejectedError):
                 self._rejection = str(error)
             return False
         log.info("joined through %s", address)
+        if self._has_peers():
+            self.join_errors.clear()
         return True
+
+    def _note_join_error(self, error: UnreachableError) -> None:
+        text = f"can't join: {error}"
+        if isinstance(error.__cause__, ConnectionRefusedError):
+            text += "; start the node there with --bind-addr 0.0.0.0 (the default is loopback), and open that TCP port"
+        elif not isinstance(error, RejectedError):
+            text += "; check the address, and open its port for TCP and UDP"
+        if text not in self.join_errors:
+            log.warning("%s", text)
+            self.join_errors.append(text)
 
     async def _exchange_members(self, address: GossipAddress) -> None:
         """Join through one node, and keep `key_mismatches` up to date. Raises UnreachableError."""
         try:
-            await self._driver.push_pull(address, join=True)
+            await self.driver.push_pull(address, join=True)
         except UnreachableError as error:
             if isinstance(error.__cause__, MissingKeyError):
                 self.key_mismatches.add(address)
@@ -271,13 +285,13 @@ class Gossip:
                 self.key_mismatches.discard(address)
             raise
         self.key_mismatches.discard(address)
-        self._driver.apply(self._serf.announce_join)
+        self.driver.apply(self._serf.announce_join)
 
     # ---- events, queries and keys
 
     def send_event(self, name: str, payload: bytes = b"") -> None:
         """Send a user event to all members. Raises ValueError if it is too large."""
-        self._driver.apply(lambda: self._serf.send_event(name, payload))
+        self.driver.apply(lambda: self._serf.send_event(name, payload))
 
     async def query(
         self,
@@ -299,7 +313,7 @@ class Gossip:
             id = self._serf.queries.send(name, payload, nodes=nodes, tags=tags, ack=ack, relays=relays, timeout=timeout)
             self._queries[id] = pending
 
-        self._driver.apply(ask)
+        self.driver.apply(ask)
         return await pending.done
 
     def keys(self) -> tuple[bytes, ...]:
@@ -470,4 +484,4 @@ class Gossip:
             return
         add(pending.result)
         if pending.is_complete(pending.result):
-            self._driver.apply(lambda: self._serf.queries.close(query_id))
+            self.driver.apply(lambda: self._serf.queries.close(query_id))

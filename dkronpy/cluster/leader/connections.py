@@ -153,18 +153,19 @@ class LocalSession:
 class _ConnectAttempts:
     """Paces the attempts to reach a node, and logs each reason for a failure only once."""
 
-    def __init__(self, node: str, epoch: int) -> None:
-        self._fields = {"peer": node, "epoch": epoch}
-        self.succeeded()
+    def __init__(self, node: str, sessions: NodeSessions) -> None:
+        self._fields = {"peer": node, "epoch": sessions.epoch}
+        self._backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
+        self._logged = sessions.connect_errors.setdefault(node, set())
 
     def succeeded(self) -> None:
         self._backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
-        self._logged = ""
+        self._logged.clear()
 
     def failed(self, reason: str) -> None:
-        if reason != self._logged:
+        if reason not in self._logged:
             log.info("no connection to a node: %s", reason, extra=self._fields)
-            self._logged = reason
+            self._logged.add(reason)
 
     async def wait(self) -> None:
         await asyncio.sleep(self._backoff.next_delay())
@@ -185,7 +186,7 @@ async def keep_session(
 ) -> None:
     """Stay in session with another node until cancelled. `name` is this node, and `store` its embedded store. Raises
     OutdatedEpochError if the node has seen a higher epoch."""
-    attempts = _ConnectAttempts(member.name, sessions.epoch)
+    attempts = _ConnectAttempts(member.name, sessions)
     refusal = ""
     endpoint = RpcEndpoint(PATH, ToNode, ToLeader | AttachRejected, MAX_NODE_FRAME_BYTES, HEARTBEAT_SECONDS)
     while True:
@@ -225,7 +226,7 @@ async def _run_session(
 
 async def keep_local_session(sessions: NodeSessions, node: Node) -> None:
     """Stay in session with the node in this process until cancelled. Raises OutdatedEpochError like `keep_session`."""
-    attempts = _ConnectAttempts(node.name, sessions.epoch)
+    attempts = _ConnectAttempts(node.name, sessions)
     while True:
         try:
             session = sessions.attach(node.name, lambda attach: LocalSession(node, attach, sessions.receive))

@@ -159,6 +159,8 @@ class NodeSessions:
         """The executors that packages on each of these nodes have."""
         self.unconfirmed: dict[ExecutionKey, float] = {}
         """The event loop time at which each unconfirmed dispatch was sent, oldest first."""
+        self.connect_errors: dict[str, set[str]] = {}
+        """Why connections to each node have failed since its last session."""
         self.node_requests = PendingNodeRequests()
         self._leader = epoch.node
         self._inbox = inbox

@@ -15,7 +15,9 @@ from dkronpy.features.feature import FeatureHost
 def fake_host(**given) -> FeatureHost:
     """Return a host that has only the given parts. The others are None."""
     absent = {field.name: None for field in dataclasses.fields(FeatureHost) if field.name != "features"}
-    return FeatureHost(**absent | {"checks": health_checks(), "is_scheduling_held": lambda: False} | given)
+    return FeatureHost(
+        **absent | {"closed_ports": {}, "checks": health_checks(), "is_scheduling_held": lambda: False} | given
+    )
 
 
 @functools.cache

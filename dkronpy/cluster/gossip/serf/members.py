@@ -18,7 +18,7 @@ from dkronpy.cluster.gossip.profile import GossipProfile
 from dkronpy.cluster.gossip.serf.lamport import LamportClock
 from dkronpy.cluster.gossip.swim.nodes import MAX_META_BYTES, SwimNode
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import MINUTE, TimeNs
 
 log = logging.getLogger(__name__)
 
@@ -59,6 +59,8 @@ def decode_tags(meta: bytes) -> dict[str, str]:
 
 _MAX_INTENTS: Final = 1024
 """The most unknown members whose join or leave messages are remembered."""
+_MAX_LOGGED_CHANGES: Final = 5
+_STABLE_AFTER_NS: Final = 3 * MINUTE
 
 
 @dataclass(eq=False, slots=True)
@@ -68,6 +70,9 @@ class MemberEntry:
     member: Member
     ltime: int = 0
     gone_at: TimeNs = 0
+    changes: int = 0
+    """How often it has joined or gone since it was last stable."""
+    changed_at: TimeNs = 0
 
     @property
     def status(self) -> MemberStatus:
@@ -136,11 +141,11 @@ class MemberTable:
             if intent is not None:
                 ltime = intent.ltime
                 status = MemberStatus.LEAVING if intent.leaving else MemberStatus.ALIVE
-            self._entries[node.name] = MemberEntry(_member(node, status), ltime)
+            entry = self._entries[node.name] = MemberEntry(_member(node, status), ltime)
         else:
             entry.member = _member(node, status)
             entry.gone_at = 0
-        log.info("member %s joined at %s", node.name, node.address)
+        self._log_change(entry, f"joined at {node.address}")
         self._changed()
 
     def on_leave(self, node: SwimNode) -> None:
@@ -151,7 +156,16 @@ class MemberTable:
         is_graceful = entry.status is MemberStatus.LEAVING or node.state is NodeState.LEFT
         self._set_status(entry, MemberStatus.LEFT if is_graceful else MemberStatus.FAILED)
         entry.gone_at = self._context.now
-        log.info("member %s %s", node.name, "left" if is_graceful else "failed")
+        self._log_change(entry, "left" if is_graceful else "failed")
+
+    def _log_change(self, entry: MemberEntry, change: str) -> None:
+        """A member that can send but not receive fails and joins every few seconds, which must not fill the log."""
+        entry.changes += 1
+        entry.changed_at = self._context.now
+        if entry.changes <= _MAX_LOGGED_CHANGES:
+            log.info("member %s %s", entry.member.name, change)
+        elif entry.changes == _MAX_LOGGED_CHANGES + 1:
+            log.info("member %s keeps failing and joining; the log omits that until it is stable", entry.member.name)
 
     def on_update(self, node: SwimNode) -> None:
         """Take over a node's new tags or address."""
@@ -216,11 +230,15 @@ class MemberTable:
     # ---- time
 
     def reap(self) -> None:
-        """Forget members that failed or left long ago."""
+        """Forget members that failed or left long ago, and notice those that have become stable."""
         now = self._context.now
         profile = self._profile
         timeouts = {MemberStatus.FAILED: profile.reconnect_timeout, MemberStatus.LEFT: profile.tombstone_timeout}
         for entry in list(self):
+            if now - entry.changed_at > _STABLE_AFTER_NS:
+                if entry.changes > _MAX_LOGGED_CHANGES:
+                    log.info("member %s is stable, with the status %s", entry.member.name, entry.status.name.lower())
+                entry.changes = 0
             timeout = timeouts.get(entry.status)
             if timeout is not None and now - entry.gone_at > timeout:
                 self._forget(entry)

@@ -159,7 +159,7 @@ class Prober:
         assert probe is not None
         self._finish(probe)
         if probe.answered_by_stream:
-            log.warning("%s answers over TCP but not over UDP: does a firewall block UDP?", probe.node.name)
+            log.debug("%s answers over TCP but not over UDP", probe.node.name)
             self._awareness.change(-1)
             return
         # Helpers that send not even a Nack suggest that this node's own network is at fault.

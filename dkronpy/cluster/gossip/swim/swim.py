@@ -331,7 +331,7 @@ class Swim:
         max_timeout = self._profile.suspicion_max_mult * min_timeout
         timer = self._context.call_later(max_timeout if expected else min_timeout, lambda: self._declare_dead(node))
         node.suspicion = Suspicion(self._context.now, expected, min_timeout, max_timeout, {accuser}, timer)
-        log.info("%s suspects %s", accuser, node.name)
+        log.debug("%s suspects %s", accuser, node.name)
 
     def _confirm(self, node: SwimNode, suspicion: Suspicion, suspect: Suspect) -> None:
         if suspicion.confirmations >= suspicion.expected_confirmations or suspect.from_ in suspicion.accusers:

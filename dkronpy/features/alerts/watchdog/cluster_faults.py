@@ -45,7 +45,9 @@ def cluster_checks(host: FeatureHost) -> list[ClusterCheck]:
     return [
         ClusterCheck(
             name="node",
-            probe=lambda: absent_node_faults(host.nodes(), host.mirror.drains, host.failing_store_members()),
+            probe=lambda: absent_node_faults(
+                host.nodes(), {*host.mirror.drains, *host.closed_ports}, host.failing_store_members()
+            ),
             resolved_text="{of} is back",
         ),
         ClusterCheck(
@@ -68,8 +70,9 @@ def cluster_checks(host: FeatureHost) -> list[ClusterCheck]:
     ]
 
 
-def absent_node_faults(nodes: Sequence[Member], drained: Collection[str], errors: Mapping[str, str]) -> FaultsByAlarm:
-    """Return a fault for each node that has vanished. `errors` has a message for each failing member of the store."""
+def absent_node_faults(nodes: Sequence[Member], excused: Collection[str], errors: Mapping[str, str]) -> FaultsByAlarm:
+    """Return a fault for each node that has vanished, except the `excused`, which are drained or have another
+    alarm. `errors` has a message for each failing member of the store."""
     return {
         f"node/{node.name}": Fault(
             f"The node {node.name} is gone.",
@@ -80,7 +83,7 @@ def absent_node_faults(nodes: Sequence[Member], drained: Collection[str], errors
             node.name,
         )
         for node in nodes
-        if node.status is MemberStatus.FAILED and node.name not in drained
+        if node.status is MemberStatus.FAILED and node.name not in excused
     }
 
 

@@ -39,8 +39,7 @@ EXTERNAL_NODE_CHECKS: Final = (
         name="unreachable",
         single_node_title="The node {node} is alive, but can't be reached",
         multi_node_title="Several nodes are alive, but can't be reached",
-        advice="Without a connection, a node gets no runs. Check the firewall, its rpc-port and the "
-        "certificates of both ends",
+        advice="A node that the leader can't reach gets no runs. To see its side, run dkron status on its machine",
         resolved_text="{of} can be reached again",
     ),
 )

@@ -165,7 +165,7 @@ async def test_large_states_are_exchanged(tmp_path: Path, compress: bool) -> Non
             PushPullNode(f"x{number}", ip_bytes("192.0.2.1"), 1, b"\xff\x80" + bytes(300), 1, NodeState.ALIVE, VSN)
             for number in range(300)
         ]
-        first.gossip._driver.apply(lambda: first.gossip._serf.merge(PushPull(many, b"", False)))
+        first.gossip.driver.apply(lambda: first.gossip._serf.merge(PushPull(many, b"", False)))
         assert await second.gossip.join([first.address]) == 1
         assert len(second.members()) == 302
 
