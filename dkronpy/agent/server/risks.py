@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from dataclasses import dataclass
 
@@ -12,6 +13,11 @@ from dkronpy.cluster.replication.server import Replication
 from dkronpy.core.model.faults import HealthCheck, NodeCheck
 from dkronpy.features.feature import FeatureHost
 from dkronpy.storage.store.monitored import MonitoredStore
+from dkronpy.util.periodic import run_periodically
+
+log = logging.getLogger(__name__)
+
+KEY_CHECK_INTERVAL_SECONDS = 5.0
 
 
 @dataclass(frozen=True)
@@ -81,10 +87,31 @@ class ServerRisks:
             *([] if self.store.failure is None else [f"calls to the store fail: {self.store.failure}"]),
             *(self.store.member_failures.values() if self.replication is None else self.replication.warnings()),
             *self._audit_archive_faults(),
+            *self._missing_key_warnings(),
             *self._find_missing(),
             *self.zone.warnings(),
             *(warning for feature in self.host.features for warning in feature.warnings()),
         ]
+
+    async def run(self) -> None:
+        """Log once that the key is missing. That can begin to matter at any time, with the first role or token."""
+        logged: set[str] = set()
+
+        def check() -> None:
+            for warning in {*self._missing_key_warnings()} - logged:
+                log.warning("%s", warning)
+                logged.add(warning)
+
+        await run_periodically(check, KEY_CHECK_INTERVAL_SECONDS)
+
+    def _missing_key_warnings(self) -> list[str]:
+        settings = self.host.settings()
+        limits_access = settings.requires_authentication or settings.http_client_ca_file or self.host.mirror.roles
+        if settings.encrypt or not limits_access:
+            return []
+        who = "any user of this machine" if settings.bind_addr.is_loopback else "anybody on the network"
+        fix = "set encrypt on every node, to a key from dkron keygen"
+        return [f"the cluster has no key, so {who} can add a node to it without a token or role: {fix}"]
 
     def _audit_archive_faults(self) -> list[str]:
         return [] if self.audit_archive is None or self.audit_archive.fault is None else [self.audit_archive.fault]

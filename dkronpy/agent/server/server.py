@@ -20,6 +20,7 @@ from dkronpy.agent.zones import ClusterZoneKeeper
 from dkronpy.api.app import create_application
 from dkronpy.api.base.context import ApiCluster, Services
 from dkronpy.api.base.job_json import JobJsonCache
+from dkronpy.api.cluster.join_grants import JoinGranter
 from dkronpy.cluster.election import election
 from dkronpy.cluster.election.claims import ClaimPolicy
 from dkronpy.cluster.leader.failure_log import FailureLog
@@ -28,6 +29,7 @@ from dkronpy.cluster.leader.term import LeaderTerm
 from dkronpy.cluster.metrics.gauges import ClusterGauges
 from dkronpy.cluster.replication.history import history as replicated
 from dkronpy.cluster.replication.server import ReplicationDependencies
+from dkronpy.cluster.rpc import join_token
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member, with_limits
@@ -104,7 +106,7 @@ class Server:
         # A feature can put all scheduling on hold, as a standby cluster does.
         holders = (feature.holder for feature in self.features if feature.holder is not None)
         self._suspension: FireSuspension = next(holders, FireSuspension())
-        risks = ServerRisks(
+        self._risks = risks = ServerRisks(
             host, storage.store, self.replication, storage.audit_archive, self._zone, self._clock.offsets
         )
         diagnostics.add_server(self.faults, risks.warnings, risks.checks())
@@ -134,9 +136,12 @@ class Server:
 
     def rpc_handlers(self) -> dict[str, Handler]:
         """Return the handlers that a server adds to the RPC port, by path."""
-        electing = election.handler(self._context.name, self._context.gossip.keys, self.candidacy.on_message)
+        context = self._context
+        keys = context.gossip.keys
+        electing = election.handler(context.name, keys, self.candidacy.on_message)
+        granter = JoinGranter(context.settings, context.nodes, keys, self.mirror, self._storage.catalog, time.time_ns)
         features = {path: handler for feature in self.features for path, handler in feature.rpc_handlers.items()}
-        return {election.PATH: electing, **features, **self._storage.rpc_handlers()}
+        return {election.PATH: electing, join_token.PATH: granter.handle, **features, **self._storage.rpc_handlers()}
 
     # ---- Reactions to changes of the embedded store.
 
@@ -264,4 +269,4 @@ class Server:
     def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:
         """Return the tasks that run until the server stops, whether it leads or not."""
         feature_tasks = [task for feature in self.features for task in feature.tasks]
-        return [*self._storage.background_tasks(), self._clock.run, self._zone.run, *feature_tasks]
+        return [*self._storage.background_tasks(), self._clock.run, self._zone.run, self._risks.run, *feature_tasks]
