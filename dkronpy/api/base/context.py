@@ -140,6 +140,10 @@ class ApiHooks:
         """Return the channels whose rules select the job by a property that its author sets, such as its owner."""
         return ()
 
+    def rename_notices(self, scope: CallerScope, old: Job, new: Job) -> Iterable[str]:
+        """Return what changes for a renamed job, because patterns match only one of its names."""
+        return ()
+
     def has_mail_server(self, settings: Settings) -> bool:
         """Whether the owners of jobs can get mail although the settings name no mail server."""
         return False

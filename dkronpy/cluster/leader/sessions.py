@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
-from typing import Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 import msgspec
 
@@ -25,6 +25,7 @@ from dkronpy.core.model.records import Epoch
 from dkronpy.core.options import hidden_options
 from dkronpy.core.options.later_options import describe_newer_option
 from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.planner.state.rename import Rename, follow_renames
 from dkronpy.core.planner.step import Inbox, PendingDispatch
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
@@ -151,6 +152,7 @@ class NodeSessions:
         wake: Callable[[], None],
         started: Callable[[messages.ExecutionStarted], None],
         secret: Callable[[str], str],
+        renames: Sequence[Rename] = (),
     ) -> None:
         self.epoch = epoch.epoch
         self.spools: dict[str, str] = {}
@@ -170,6 +172,7 @@ class NodeSessions:
         self._wake = wake
         self._on_started = started
         self._secret = secret
+        self._renames = renames
         self._capabilities: dict[str, Inventory] = {}
         """The latest inventory of each node, without its executions."""
         self._warned_of_plaintext = False
@@ -228,6 +231,8 @@ class NodeSessions:
         """Handle a node's message. Messages of an earlier session are ignored."""
         if self._open.get(session.node) is not session:
             return
+        if self._renames:
+            message = self._with_current_names(message)
         match message:
             case ExecutionEnded(key):
                 self.unconfirmed.pop(key, None)
@@ -260,12 +265,27 @@ class NodeSessions:
         if not self.unconfirmed:  # else the leader still waits for executions to start
             self._wake()
 
+    def _with_current_names(self, message: Any) -> Any:
+        """Return a node's message, or a part of it, with the names that renamed jobs have now."""
+        replace = msgspec.structs.replace
+        if isinstance(message, Inventory):
+            return replace(message, executions=tuple(map(self._with_current_names, message.executions)))
+        if isinstance(message, messages.ExecutionStatus):
+            message = replace(message, ended=self._with_current_names(message.ended))
+        if (key := getattr(message, "key", None)) is None:
+            return message
+        return replace(message, key=(follow_renames(self._renames, key[0], key[1]), *key[1:]))
+
     def _deliver_result(self, result: ExecutionEnded) -> None:
         self._inbox.ended.append(result)
         if not self.unconfirmed:
             self._wake()
 
     # ---- to nodes
+
+    def _key_on_node(self, key: ExecutionKey) -> ExecutionKey:
+        """Return the key with the name that the job had when the run began, by which nodes know the run."""
+        return (follow_renames(reversed(self._renames), key[0], key[1]), *key[1:]) if self._renames else key
 
     def _grant_lease(self, session: NodeSession) -> None:
         """Give the node the start lease that it has asked for, if this leader may."""
@@ -289,6 +309,7 @@ class NodeSessions:
             elif (ready := self._with_secrets(dispatch, session)) is not None:
                 # A slow store may only just have confirmed the leader's own lease, so a grant may still be pending.
                 self._grant_lease(session)
+                ready = msgspec.structs.replace(ready, job=self._key_on_node(ready.key)[0])
                 session.send(messages.DispatchBatch(planned.spool, (ready,)))  # a batch might exceed the frame limit
                 self.unconfirmed[dispatch.key] = now
 
@@ -320,17 +341,17 @@ class NodeSessions:
     def send_kills(self, kills: Sequence[messages.KillExecution]) -> None:
         for kill in kills:
             if (session := self._open.get(kill.key[3])) is not None:
-                session.send(kill)
+                session.send(messages.KillExecution(self._key_on_node(kill.key), kill.force))
 
     def acknowledge(self, stored: StoredBatch) -> None:
         """Tell the nodes which of their output and results the history holds."""
         for key, offset in stored.output:
             if (session := self._open.get(key[3])) is not None:
                 self._results[session.node].on_output_stored(key, offset)
-                session.send(messages.OutputStored(key, offset))
+                session.send(messages.OutputStored(self._key_on_node(key), offset))
         by_node: dict[str, list[ExecutionKey]] = {}
         for key in stored.reported:
-            by_node.setdefault(key[3], []).append(key)
+            by_node.setdefault(key[3], []).append(self._key_on_node(key))
         for node, keys in by_node.items():
             if (session := self._open.get(node)) is not None:
                 session.send(messages.ResultsStored(tuple(keys)))
