@@ -143,6 +143,8 @@ class Agent:
             profile=PROFILES[settings.profile],
             key=settings.encrypt,
         )
+        if ignored := ", ".join(name for name, value in settings.tags.items() if gossip_settings.tags[name] != value):
+            log.warning("these tags are ignored, because every node sets them itself: %s; choose other names", ignored)
         self._gossip = Gossip(gossip_settings, on_change=self._on_members_changed, on_event=self._on_gossip_event)
         self._fence = ClusterFence(settings.data_dir / "cluster.id", self._nodes, self._publish_tags)
         """Keeps a worker node from obeying the leader of another cluster. A server checks against its own store."""
@@ -399,7 +401,7 @@ class Agent:
     # ---- the cluster
 
     def _local_status(self) -> LocalStatus:
-        issues = list(self._health.issues)
+        issues = [fault for faults in self._diagnostics.faults().values() for fault in faults]
         if self._server is not None and not self._is_ready:
             issues = [self._server.describe_wait()]
         elif not any(node.is_server and node.is_alive for node in self._nodes()):
