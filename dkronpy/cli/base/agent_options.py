@@ -26,7 +26,7 @@ def add_agent_command(
     and options to a second parser, which only serves --help and shell completion."""
 
     def build_help_parser() -> CommandParser:
-        parser = CommandParser(f"dkron {name}", summary)
+        parser = CommandParser(f"{commands.prog} {name}", summary)
         describe(parser)
         return parser
 

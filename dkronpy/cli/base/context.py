@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import sys
 from argparse import Namespace
@@ -10,12 +11,14 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from enum import IntEnum
 from functools import cached_property
-from typing import Self
+from typing import Final, Self
 
 from dkronpy.cli.base.output import Output, OutputFormat, sanitize
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import DEFAULT_URL, Client
 from dkronpy.client.values import Certificates, certificates
+
+CLIENT_FILE_NAME: Final = "client.json"
 
 
 class ExitCode(IntEnum):
@@ -63,6 +66,20 @@ def as_usage_error(prefix: str = "") -> Generator[None]:
         raise UsageError(f"{prefix}{error}") from error
 
 
+def read_client_file(*folders: str | os.PathLike[str]) -> tuple[str, str]:
+    """Return the URL and the token of this machine's server, which `dkron service install` leaves for its owner."""
+    for path in (os.path.join(folder, CLIENT_FILE_NAME) for folder in folders):
+        try:
+            with open(path, "rb") as file:
+                client = json.load(file)
+            return client["url"], client["token"]
+        except OSError:  # there is no such service, or it is somebody else's
+            continue
+        except (ValueError, KeyError, TypeError):
+            sys.stderr.write(f"dkron: {path} is damaged: dkron service install writes it again\n")
+    return DEFAULT_URL, ""
+
+
 class CommandContext:
     """The API client and the output of one command. Leaving the `with` block closes the connections.
 
@@ -71,8 +88,9 @@ class CommandContext:
     def __init__(self, arguments: Namespace) -> None:
         # Global options have no defaults, so `arguments` lacks the ones that weren't given.
         options = vars(arguments)
-        self.url: str = options.get("api") or os.environ.get("DKRON_API_URL") or DEFAULT_URL
-        self.token = os.environ.get("DKRON_API_TOKEN", "")
+        local_url, local_token = read_client_file(os.path.expanduser("~/.dkron"), "/etc/dkron")
+        self.url: str = options.get("api") or os.environ.get("DKRON_API_URL") or local_url
+        self.token = os.environ.get("DKRON_API_TOKEN", local_token if self.url == local_url else "")
         self._tls_files = [options.get(name) for name in Certificates._fields]
         default_format = OutputFormat.PRETTY if sys.stdout.isatty() else OutputFormat.TABULAR
         self.output = Output(OutputFormat(options.get("format", default_format)))

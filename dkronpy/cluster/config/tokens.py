@@ -97,6 +97,12 @@ def read_tokens(path: Path) -> TokenFile:
     return TokenFile((*tokens.values(), *still_valid), tuple(problems), tuple(warnings))
 
 
+def find_write_token(text: str) -> str:
+    """Return the first token with the scope `write` in a valid file's text; "" if there is none."""
+    lines = filter(None, map(_parse_line, text.split("\n")))
+    return next((line.token for line in lines if line.scope is TokenScope.WRITE), "")
+
+
 class _TokenLine(NamedTuple):
     scope: TokenScope
     token: str

@@ -75,7 +75,7 @@ def _look_up_su(user: str, group: str) -> JobUser:
         return JobUser(UnixAccount(entry.pw_uid, gid, list_groups(entry.pw_name, gid)), variables)
     if (entry.pw_uid, gid) == (os.geteuid(), os.getegid()):
         return JobUser(None, variables)
-    fix = "add the drop-in deploy/systemd/job-users.conf to its unit, or run the agent as root"
+    fix = "add job-users.conf to its unit (dkron service install --drop-in job-users), or run the agent as root"
     raise NotStartedError(f"su: this node can't run jobs as {user!r}: {fix}")
 
 

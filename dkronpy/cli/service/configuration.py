@@ -1,0 +1,176 @@
+"""Works out a service's settings. Options and variables override its file, and a join token fills the gaps."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import re
+import secrets
+import socket
+import tempfile
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+from dkronpy.cli.base.context import CLIENT_FILE_NAME, UsageError
+from dkronpy.cli.service.plan import SERVER_UNIT, MachineState, WriteFile
+from dkronpy.cluster.config import HostPort, Settings, SettingsError, load, sources
+from dkronpy.cluster.config.addresses import reachable_ip
+from dkronpy.cluster.config.loading import CONFIG_FILE_KEY
+from dkronpy.cluster.config.settings import SETTING_KEYS
+from dkronpy.cluster.config.tokens import find_write_token
+from dkronpy.cluster.rpc.join_token import JoinToken, redeem_join_token
+from dkronpy.cluster.rpc.tls import load_rpc_tls
+from dkronpy.core.values.scalars import as_bool
+from dkronpy.util.files.text import read_text
+
+_KEYS: Final = (*SETTING_KEYS.values(), CONFIG_FILE_KEY)
+_RawValues = dict[str, str | list[str]]
+
+
+class ServiceConfiguration:
+    """The settings that a node will have, and the `files` that hold them. Nothing is written to the machine."""
+
+    def __init__(self, machine: MachineState, options: Sequence[str], environment: Mapping[str, str]) -> None:
+        """Raises SettingsError and UsageError."""
+        self._machine = machine
+        self._folder = machine.layout.settings
+        self._diagnostics = diagnostics = sources.ConfigDiagnostics()
+        self.notes = diagnostics.warnings
+        self.files: list[WriteFile] = []
+        found = sources.find_file([self._folder], diagnostics)
+        self.path = found or self._folder / "dkron.yml"
+        self._stored = _values(sources.read_file(found, _KEYS, diagnostics)) if found else {}
+        given = sources.read_environment(environment, _KEYS, diagnostics) | sources.read_flags(
+            options, _KEYS, diagnostics
+        )
+        self._given = {name: _make_absolute(name, item.value) for name, item in given.items()}
+        for name, place in (("config", self.path), ("data-dir", machine.layout.data)):
+            if self._given.pop(name, str(place)) != str(place):
+                diagnostics.problems.append(f"{given[name].source}: a service always uses {place}: put yours there")
+        if diagnostics.problems:
+            raise SettingsError(diagnostics.problems)
+        was_server = machine.unit == SERVER_UNIT or as_bool(self._stored.get("server")) is True
+        self.server = as_bool(self._given.get("server", was_server)) is not False
+        self.is_new = not machine.unit or (self.server and not was_server)
+        """Whether the node is new in its role. Any other node gets no defaults, which would change how it works."""
+
+    def _get(self, name: str) -> str | list[str]:
+        return (self._stored | self._given).get(name, "")
+
+    def redeem(self, token: JoinToken, *, dry_run: bool) -> None:
+        """Add the cluster's settings. Raises JoinError."""
+        if not self.is_new:
+            fix = f"uninstall it, and delete {self._folder} and {self._machine.layout.data}"
+            self.notes.append(f"The token is not used, as this node is set up. To move it to another cluster, {fix}.")
+        elif self.server and not token.server:
+            raise UsageError("this token is for agents: get one for servers with dkron cluster join-command")
+        elif dry_run:
+            self.notes.append("A dry run doesn't use the token, which may bring further settings and files.")
+            self._given = {
+                "encrypt": self._get("encrypt") or _new_key(),
+                "retry-join": [*token.addresses],
+            } | self._given
+        else:
+            paths = [Path(str(path)) for part in ("cert", "key", "ca") if (path := self._get(f"rpc-{part}-file"))]
+            tls = load_rpc_tls(*paths) if len(paths) == 3 else None
+            grant = redeem_join_token(token, str(self._get("node-name")) or socket.gethostname(), tls)
+            for name, content in grant.files.items():
+                self._add_secret_file(name, content.decode(errors="surrogateescape"))
+            granted = _values(sources.read_flags(grant.arguments, _KEYS, self._diagnostics))
+            own = {name: value for name, value in self._stored.items() if value and name != "encrypt"}
+            self._given = granted | own | self._given
+            self.notes += grant.notes
+
+    def _add_secret_file(self, setting: str, text: str) -> None:
+        path = self._folder / ("tokens" if setting == "http-token-file" else Path(setting).name)
+        if not self._get(setting):
+            self._given[setting] = str(path)
+            self.files.append(WriteFile(path, self._machine.files.get(path, text), 0o600, ("dkron", "dkron")))
+
+    def _add_defaults(self) -> None:
+        joins = self._get("retry-join") or self._get("join")
+        if not (self.server or joins):
+            raise UsageError("add --server for a new cluster, or the --join-token of dkron cluster join-command")
+        # A new key would keep a node out of the cluster that it is meant to join.
+        if not (joins or self._get("encrypt") or self._get("allow-unencrypted")):
+            self._given["encrypt"] = _new_key()
+        if not self._get("bind-addr") and (reachable_ip() or self._get("advertise-addr")):
+            self._given["bind-addr"] = "0.0.0.0"
+        if self.server and as_bool(self._get("allow-unauthenticated")) is not True:
+            self._add_secret_file("http-token-file", f"write {secrets.token_urlsafe(32)} admin\n")
+
+    def complete(self, unit_environment: Mapping[str, str]) -> Settings:
+        """Add the defaults and the remaining files. Returns the settings as the node will read them."""
+        if self.is_new:
+            self._add_defaults()
+        stored = self._stored
+        if stored.get("encrypt") not in (None, "", self._get("encrypt")):
+            fix = f"To join another cluster, uninstall it, and delete {self._folder} and {self._machine.layout.data}."
+            raise UsageError(
+                f"this node has another key in {self.path}", ["dkron keyring changes a cluster's key.", fix]
+            )
+        changes = {name: value for name, value in self._given.items() if stored.get(name) != value}
+        text = self._machine.files.get(self.path, "")
+        for name, value in changes.items():
+            text = _set_yaml_key(text, name, value)
+        tokens = next((file.text for file in self.files if str(file.path) == self._get("http-token-file")), "")
+        settings = self._load(text, tokens, stored | changes, unit_environment)
+        self.files.append(WriteFile(self.path, text, 0o640, ("root", "dkron"), ", ".join(changes)))
+        if settings.server:
+            tokens = tokens or (read_text(settings.http_token_file) if settings.http_token_file else "")
+            client = {"url": _local_url(settings), "token": find_write_token(tokens)}
+            self.files.append(WriteFile(self._folder / CLIENT_FILE_NAME, json.dumps(client) + "\n", 0o600))
+        return settings
+
+    def _load(self, text: str, tokens: str, expected: _RawValues, environment: Mapping[str, str]) -> Settings:
+        with tempfile.TemporaryDirectory() as folder:
+            draft = Path(folder, self.path.name)
+            draft.write_text(text, "utf-8", "surrogateescape")
+            if _values(sources.read_file(draft, _KEYS, sources.ConfigDiagnostics())) != expected:
+                names = ", ".join(self._given)
+                raise UsageError(
+                    f"{self.path} is not YAML with one key on each line: set these there yourself: {names}"
+                )
+            flags = [
+                f"--config={draft}",
+                f"--server={self._given.get('server', self.server)}",
+                f"--data-dir={self._machine.layout.data}",
+            ]
+            if tokens:
+                Path(folder, "tokens").write_text(tokens, "utf-8", "surrogateescape")
+                flags.append(f"--http-token-file={folder}/tokens")
+            try:
+                return load(flags, environment).settings
+            except SettingsError as error:
+                raise SettingsError(str(error).replace(f"{draft}: ", "").splitlines()) from None
+
+
+def _values(raw: Mapping[str, sources.RawSetting]) -> _RawValues:
+    return {name: item.value for name, item in raw.items()}
+
+
+def _new_key() -> str:
+    return base64.b64encode(secrets.token_bytes(32)).decode()
+
+
+def _make_absolute(name: str, value: str | list[str]) -> str | list[str]:
+    """The service has another working directory and home than this command."""
+    is_path = name.endswith(("-file", "-dir")) or (name == "etcd" and "/" in value)
+    return os.path.abspath(os.path.expanduser(str(value))) if value and is_path else value
+
+
+def _set_yaml_key(text: str, name: str, value: str | list[str]) -> str:
+    """Replace or append one key. The rest of the text stays as it is, with its comments."""
+    line = f"{name}: {json.dumps(value, ensure_ascii=False)}"
+    entry = rf"(?im)^{name.replace('-', '[-_]?')} *:.*(?:(?:\n(?:#.*)?)*\n[ -].*)*"
+    edited, count = re.subn(entry, lambda _: line, text)
+    return edited if count else "\n".join([*text.splitlines(), line, ""])
+
+
+def _local_url(settings: Settings) -> str:
+    address = settings.http_addr
+    if address.is_unspecified:  # a certificate has the machine's name
+        address = HostPort(socket.getfqdn() if settings.http_cert_file else "127.0.0.1", address.port)
+    return f"{settings.http_scheme}://{address}"
