@@ -64,8 +64,9 @@ class ServiceConfiguration:
         if not self.is_new:
             fix = f"uninstall it, and delete {self._folder} and {self._machine.layout.data}"
             self.notes.append(f"The token is not used, as this node is set up. To move it to another cluster, {fix}.")
-        elif self.server and not token.server:
-            raise UsageError("this token is for agents: get one for servers with dkron cluster join-command")
+        elif self.server != token.server:
+            fix = "servers: add --server" if token.server else "agents: write --server=false"
+            raise UsageError(f"this token is for {fix}, or get another with dkron cluster join-command")
         elif dry_run:
             self.notes.append("A dry run doesn't use the token, which may bring further settings and files.")
             self._given = {

@@ -234,7 +234,10 @@ class ServiceInstaller:
         if settings.advertise_addr.is_loopback:
             return
         try:
-            self._say("To add a server within the next hour, run this on its machine:", f"  {service_line(client)}")
+            self._say(
+                "To add a server within the next hour, run this on its machine:",
+                f"  {service_line(client, agent=False)}",
+            )
             self._say("To add an agent:", f"  {service_line(client, agent=True)}")
         except ClientError as error:
             self._context.warn(f"to add machines, run dkron cluster join-command; just now, it failed: {error}")

@@ -1,4 +1,4 @@
-"""The units and drop-ins of `deploy/systemd`, as they are shipped, in a booted systemd."""
+"""The units and drop-ins, as they are shipped and as `dkron service` installs them, in a booted systemd."""
 
 from __future__ import annotations
 
@@ -105,11 +105,15 @@ def capabilities(status: str) -> dict[str, int]:
     return {kind: int(mask, 16) for kind, mask in re.findall(r"Cap(Inh|Prm|Eff|Amb):\s(\w+)", status)}
 
 
-@contextmanager
-def booted(folder: Path, unit: str, *drop_ins: str) -> Generator[Machine]:
+def systemd_with_checkout(folder: Path) -> Systemd:
     libraries = Path(pytest.__file__).resolve().parents[1]
     needed = {ROOT, SYSTEM.resolve(), Path(sys.prefix), Path(sys.base_prefix), libraries}
-    systemd = Systemd(folder, sorted(path for path in needed if not path.is_relative_to("/usr")))
+    return Systemd(folder, sorted(path for path in needed if not path.is_relative_to("/usr")))
+
+
+@contextmanager
+def booted(folder: Path, unit: str, *drop_ins: str) -> Generator[Machine]:
+    systemd = systemd_with_checkout(folder)
     for name, text in {"passwd": PASSWD, "group": GROUP, "dkron/dkron.yml": SETTINGS}.items():
         systemd.write(f"etc/{name}", text)
     systemd.write(f"etc/systemd/system/{unit}.service", (SHIPPED / f"{unit}.service").read_text())
@@ -260,3 +264,30 @@ def test_like_cron_makes_a_node_root_that_had_job_users(tmp_path: Path) -> None:
         machine.restart("job-users.conf", "like-cron.conf")
         assert machine.output("root", "id -un; touch /etc/written /var/team-a/written") == "root\n"
         assert machine.output("other", f"id -un; {AS_ROOT}", su="team-a") == "team-a\n"
+
+
+# ---- dkron service
+
+
+@pytest.mark.timeout(300)
+def test_a_service_is_installed_repaired_and_removed(tmp_path: Path) -> None:
+    install = f"umask 077; PYTHONPATH={ROOT} {sys.executable} -P -m dkronpy service install --server"
+    dkron = "/usr/local/bin/dkron"
+    with systemd_with_checkout(tmp_path) as systemd:
+        sh = Machine(systemd, "dkron-server").sh
+        sh("mount -t tmpfs -o mode=755 none /usr/local/bin")
+        printed = sh(f"{install} --dry-run; test ! -e /opt/dkron; test ! -e /etc/dkron")
+        failure = sh(f"{install} --http-addr 192.0.2.1 2>&1 || echo code $?")  # not an address of this machine
+        assert failure == Mentions("doesn't start … can't listen on 192.0.2.1 … code 1")
+        assert failure.count("write /") == printed.count("write /")
+        key = sh("grep encrypt /etc/dkron/dkron.yml")
+
+        assert "healthy server" in sh(f"{dkron} service install --http-addr 127.0.0.1:8081")
+        assert sh(f"{dkron} job create who --command whoami >&2; {dkron} job run who --follow") == "dkron"
+        assert sh("curl -so /dev/null -w '%{http_code}' 127.0.0.1:8081/v1/jobs") == "401"
+        assert sh("find /etc/dkron -perm /007") == ""
+        assert "Nothing to change" in sh(install)
+
+        sh(f"{dkron} service uninstall; test -s /var/lib/dkron/store.db; test ! -L {dkron}")
+        assert sh("systemctl show --value -p LoadState dkron-server") == "not-found"
+        assert sh("grep encrypt /etc/dkron/dkron.yml") == key
