@@ -10,16 +10,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.alerts.silences import describe_silences
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.output import Column, Detail, Listing, format_pairs, pluralize, state_style
+from dkronpy.cli.base.output import Column, Detail, Listing, pluralize, state_style
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.members import (
-    ADDRESS_TAG,
-    SCHEME_TAG,
     add_rpc_addr_option,
     connect_to_server,
     describe_limits,
     describe_member_role,
+    describe_tags,
     find_member,
     find_member_by_rpc_address,
     is_server,
@@ -31,7 +30,7 @@ from dkronpy.client import DEFAULT_URL, NotFound, Refused, Unavailable, Unreacha
 from dkronpy.util.net.hosts import join_host_port
 
 if TYPE_CHECKING:
-    from dkronpy.client import Member, Pause, Silence
+    from dkronpy.client import Pause, Silence
     from dkronpy.cluster.node.local_status import LocalStatus
 
 _ELECTION_WAIT_SECONDS: Final = 10.0
@@ -39,9 +38,6 @@ _ELECTION_WAIT_SECONDS: Final = 10.0
 _STARTUP_WAIT_SECONDS: Final = 60.0
 _MAX_LISTED_SKIPPED_JOBS: Final = 20
 """`unpause` exceeds this limit only to list all jobs that are urgent or will never be due again."""
-_DKRON_PREFIXED_TAGS: Final = ("dkron_server", "dkron_version", "dkron_rpc_addr", "dkron_store", "dkron_timezone")
-_ADDRESS_TAGS: Final = ("rpc_addr", "port", ADDRESS_TAG, SCHEME_TAG)
-_BUILT_IN_TAGS: Final = {"role", "server", "region", "dc", "version", "node", *_DKRON_PREFIXED_TAGS, *_ADDRESS_TAGS}
 
 
 def add_commands(commands: CommandParser) -> None:
@@ -95,7 +91,6 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
     issues: list[str] = health.get("issues", [])
     alarms, warnings = _fetch_alarms_and_warnings(context, health)
     silences, flapping = _fetch_silences_and_flapping(context)
-    paused = ": ".join(filter(None, (f"paused since {format_time(pause.get('since'))}", pause.get("reason"))))
     context.output.print_details(
         {
             "server": context.url,
@@ -113,7 +108,7 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
         Detail("Alarms", "\n".join(alarms), "red"),
         Detail("Warnings", "\n".join(warnings), "yellow"),
         Detail("Leader", leader or "none", "" if leader else "red"),
-        Detail("Scheduling", paused if pause["paused"] else "on", "yellow" if pause["paused"] else ""),
+        Detail("Scheduling", _describe_pause(pause) if pause["paused"] else "on", "yellow" if pause["paused"] else ""),
         Detail("Flapping", ", ".join(flapping), "yellow"),
         *describe_silences(silences, context.now),
     )
@@ -145,6 +140,10 @@ def _describe_local_node(node: LocalStatus) -> list[str]:
     state = "has joined, and can be reached." if node.is_healthy else "is unhealthy:"
     title = f"This machine's {'server' if node.server else 'agent'} {node.node} {state}"
     return [title, *(f"  {text}" for text in (*node.closed, *node.issues, *node.warnings))]
+
+
+def _describe_pause(pause: Pause) -> str:
+    return ": ".join(filter(None, (f"paused since {format_time(pause.get('since'))}", pause.get("reason"))))
 
 
 def _wait_for_health(context: CommandContext, *, starting: bool) -> tuple[bool, dict[str, Any]]:
@@ -197,17 +196,13 @@ def list_members(context: CommandContext, _arguments: Namespace) -> None:
         Column("STATUS", "statusText", style=state_style),
         Column("ROLE", lambda member: describe_member_role(member, leader), drop_rank=1),
         Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), drop_rank=4),
-        Column("TAGS", lambda member: format_pairs(_get_user_tags(member)), drop_rank=3),
+        Column("TAGS", describe_tags, drop_rank=1, min_width=30),
         Column("LIMITS", describe_limits, drop_rank=5, min_width=30),
         keys="Name Addr Port statusText Tags",
     )
     context.output.print_rows(members, listing, "No members.")
     if leader is None:
         warn_if_quorum_lost(context)
-
-
-def _get_user_tags(member: Member) -> dict[str, str]:
-    return {key: value for key, value in member["Tags"].items() if key not in _BUILT_IN_TAGS}
 
 
 def list_peers(context: CommandContext, arguments: Namespace) -> None:
@@ -257,8 +252,12 @@ def leave_cluster(context: CommandContext, arguments: Namespace) -> None:
 
 
 def pause_scheduling(context: CommandContext, arguments: Namespace) -> None:
+    before = context.client.paused()
     pause = context.client.pause(arguments.reason)
-    lines = ["Scheduling is paused. To resume: dkron unpause"]
+    state = f"has already been {_describe_pause(pause)}" if before["paused"] else "is paused"
+    lines = [f"Scheduling {state}. To resume: dkron unpause"]
+    if len(arguments.reason.split()) == 1:  # The user may have meant it as a job's name.
+        lines.append("The pause applies to all jobs. For a single one: dkron job disable JOB")
     if urgent := pause.get("urgent_jobs"):
         lines.append(f"{pluralize(urgent, 'urgent job')} will report skipped fires unless silenced.")
         lines.append("To silence all jobs: dkron job silence '*' --for 1h")
@@ -266,8 +265,10 @@ def pause_scheduling(context: CommandContext, arguments: Namespace) -> None:
 
 
 def unpause_scheduling(context: CommandContext, _arguments: Namespace) -> None:
+    before = context.client.paused()
     pause = context.client.unpause()
-    context.output.print_result(pause, "\n".join(["Scheduling has resumed.", *_describe_skipped_jobs(pause)]))
+    state = "Scheduling has resumed." if before["paused"] else "Scheduling was not paused."
+    context.output.print_result(pause, "\n".join([state, *_describe_skipped_jobs(pause)]))
 
 
 def _describe_skipped_jobs(pause: Pause) -> Iterator[str]:
