@@ -41,6 +41,7 @@ COMMAND_MODULES_BY_SECTION: Final = {
     },
     "access": {"role": "auth.roles", "token": "auth.tokens", "session": "auth.sessions", "whoami": "auth.sessions"},
     "the cluster": {
+        "service": "service.commands",
         "agent": "cluster.agent",
         "status": "cluster.commands",
         "watch": "cluster.watch",

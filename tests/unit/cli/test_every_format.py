@@ -22,6 +22,8 @@ from tests.unit.cli.test_views import OVERVIEW, runs
 
 OTHERS = {
     "dkron agent": "a node",
+    "dkron service install": "changes the machine: its own tests",
+    "dkron service uninstall": "changes the machine: its own tests",
     "dkron exporter": "a node",
     "dkron help": "test_commands.py",
     "dkron whatif": "test_whatif.py",
