@@ -86,6 +86,7 @@ _JOB_SUBCOMMAND_MODULES: Final = (
     "runs.reruns",
     "runs.logs",
     "jobs.apply",
+    "jobs.apply.export",
     "runs.backfills",
     "jobs.graph",
     "jobs.pings",

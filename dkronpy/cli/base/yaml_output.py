@@ -35,7 +35,9 @@ class _ScriptDumper(yaml.SafeDumper):
 
 def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
     style = None
-    if "\n" in text:
+    if "\x85" in text:
+        style = '"'  # unless it is escaped, YAML reads this character as a line break
+    elif "\n" in text:
         style = "|"
     elif text.strip(INVISIBLE_CHARS) != text:
         style = '"'  # quotes protect invisible characters at either end

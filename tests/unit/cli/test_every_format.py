@@ -63,6 +63,8 @@ OTHERS = {
     "dkron leave": "test_commands.py",
     "dkron apply": "as dkron job apply: test_apply.py",
     "dkron job apply": "test_apply.py",
+    "dkron job export": "files: test_export.py",
+    "dkron job schema": "always JSON: test_check.py",
 }
 GROUPS = [
     {

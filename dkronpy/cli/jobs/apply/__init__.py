@@ -1,4 +1,5 @@
-"""`dkron apply`: `files.py` reads the files, `command.py` sends them, and `changes.py` prints the result."""
+"""`dkron apply`: `files.py` reads the files, `command.py` sends them, and `changes.py` prints the result.
+`check.py` validates them without a server. `export.py` writes such files, with the contents from `exported.py`."""
 
 from __future__ import annotations
 

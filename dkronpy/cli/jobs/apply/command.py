@@ -15,7 +15,7 @@ from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
 from dkronpy.cli.jobs.apply.changes import print_changes
-from dkronpy.cli.jobs.apply.files import JOB_INDEX_PATTERN, locate_problem, read_files, split_documents
+from dkronpy.cli.jobs.apply.files import JOB_INDEX_PATTERN, locate_problem, locate_warnings, read_files, split_documents
 from dkronpy.cli.jobs.shadows import require_shadow_support
 from dkronpy.client import NotFound, Refused, Unavailable
 
@@ -68,6 +68,7 @@ def _add_apply(commands: CommandParser, name: str, summary: str) -> None:
     command.add_argument("files", metavar="FILE", nargs="*")
     add_repeatable(command, "-f", "FILE", "the same as FILE", dest="more_files", default=[])
     add_flag(command, "--dry-run", "only show what would change, also in the next month's runs")
+    add_flag(command, "--check", "only check the files, without a server")
     add_flag(command, "--strict", "treat warnings as errors, and write nothing if there are any")
     command.add_argument("--set", dest="applied_set", metavar="NAME", help="the set to which these jobs belong")
     add_flag(command, "--prune", "disable the jobs of the set that no file names any more")
@@ -76,6 +77,8 @@ def _add_apply(commands: CommandParser, name: str, summary: str) -> None:
 
 
 def _check_options(arguments: Namespace) -> None:
+    if arguments.check and arguments.dry_run:
+        raise UsageError("--check asks no server, but --dry-run does: use one of them")
     if not (arguments.files or arguments.more_files):
         raise UsageError("name a FILE or a directory, or - for standard input")
     if arguments.applied_set == "":
@@ -89,9 +92,15 @@ def _check_options(arguments: Namespace) -> None:
 def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     _check_options(arguments)
     files = [*arguments.files, *arguments.more_files]
+    if arguments.check:
+        from dkronpy.cli.jobs.apply.check import check_files
+
+        return check_files(context, files, strict=arguments.strict)
     options = {field: getattr(arguments, field) for field in _OPTIONS_BY_FIELD}
     problems: list[str] = []
     jobs, plans = split_documents(context, read_files(context, files, strict=arguments.strict), problems)
+    if arguments.strict:
+        problems += locate_warnings(plans)
     rows: list[Any] = []
     # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
     # server writes no job if one is invalid.

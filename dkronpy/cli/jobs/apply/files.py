@@ -124,6 +124,7 @@ def split_documents(
 
             try:
                 plans.append(plan_change(None if offline else context.client, document, channels))
+                plans[-1].location = place
             except ValueError as error:
                 problems.extend(f"{place}: {line}" for line in str(error).splitlines())
         places.setdefault((kind, str(name)), place)
@@ -138,3 +139,7 @@ def locate_problem(field: str, message: str, jobs: Sequence[FileDocument]) -> st
     place, value = jobs[int(match[1])]
     name = value.get("name")
     return f"{place}: {f'{name}: ' if name else ''}{field[match.end() :] or 'the job'}: {message}"
+
+
+def locate_warnings(plans: Sequence[PlannedChange]) -> list[str]:
+    return [f"{plan.location}: {each['field']}: {each['message']}" for plan in plans for each in plan.warnings]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -62,6 +63,7 @@ class PlannedChange:
     defaults: Json
     warnings: list[Json] = field(default_factory=list[Json])
     problem: str = ""
+    location: str = ""
 
     def without(self, field: str) -> PlannedChange:
         """Return a plan that leaves out a field."""
@@ -138,6 +140,7 @@ def _to_document(record: Record) -> Json:
     return {field: value for field, value in record.to_document().items() if field != "name"}
 
 
+@functools.cache
 def get_defaults(record: type[Record]) -> Json:
     """Return the defaults of the fields that users can leave out."""
     required: Json = {field.name: msgspec.UNSET for field in writable_fields(record) if field.required}

@@ -1,0 +1,118 @@
+"""Implements `dkron apply --check`, which calls the server's validation in this process."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Any, Final
+
+from dkronpy.api.auth.accounts import parse_role
+from dkronpy.api.base.responses import HttpError
+from dkronpy.api.cluster.routes import parse_settings
+from dkronpy.api.jobs.apply import check_job
+from dkronpy.api.jobs.apply_plan import find_former_names, strict_message
+from dkronpy.api.jobs.validation import order_in_batches, validate_job
+from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
+from dkronpy.cli.base.output import pluralize
+from dkronpy.cli.jobs.apply.files import locate_problem, locate_warnings, read_files, split_documents
+from dkronpy.cli.jobs.apply.kinds import PlannedChange
+from dkronpy.core.model.job import Job
+from dkronpy.core.options.hidden_options import find_marker_fields
+from dkronpy.core.options.options import FieldProblem, Problems
+from dkronpy.core.options.processors import NOTIFIERS
+from dkronpy.core.values.fields import SpecError
+from dkronpy.executors import found
+from dkronpy.features.alerts.api.channels import check_transport
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
+from dkronpy.features.alerts.model.channel_secrets import find_omitted_secrets, with_secrets
+from dkronpy.features.alerts.store.channels import parse_channel
+from dkronpy.plugins import packaged
+
+_UNCHECKED_NOTE: Final = """\
+Only a server can check where the jobs run, what your roles allow, what is pruned, whether a new schedule is in the
+past, and the secrets, parents, calendars and channels that are not in these files: use --dry-run for that."""
+_HIDDEN_WARNING: Final = "stands for a value that only the server has: use dkron secret set, and write {{secret: NAME}}"
+
+
+def check_files(context: CommandContext, names: Sequence[str], *, strict: bool) -> ExitCode:
+    load_plugins()
+    problems: list[str] = []
+    jobs, plans = split_documents(context, read_files(context, names, strict=strict), problems, offline=True)
+    problems += [f"{plan.location}: {plan.kind}/{plan.name}: {text}" for plan in plans if (text := _find_error(plan))]
+    warnings = locate_warnings(plans)
+    job_errors, job_warnings = _check_jobs([job.value for job in jobs], strict=strict)
+    problems += [locate_problem(*error, jobs) for error in job_errors]
+    warnings += [locate_problem(*warning, jobs) for warning in job_warnings]
+    if problems or (strict and warnings):
+        raise UsageError("the files have errors", problems + warnings if strict else problems)
+    for warning in warnings:
+        context.warn(f"warning: {warning}")
+    count = len(jobs) + len(plans)
+    context.output.print_result({"checked": count, "warnings": warnings}, f"No errors in {pluralize(count, 'object')}.")
+    context.note(_UNCHECKED_NOTE)
+    return ExitCode.OK
+
+
+def load_plugins() -> None:
+    packaged.learn()
+    found.installed()
+
+
+def check_new_job(data: dict[str, Any], now: int = 0) -> tuple[Job, Problems]:
+    """Return a job and its warnings. Raises SpecError. By default no time is past, because a server keeps a job whose
+    time has come, and its file must not begin to fail then."""
+    hidden = find_marker_fields(data)
+    job, warnings = check_job(data, None, partial(validate_job, now=now, unchecked=hidden))
+    pairs = [(each.field, each.message) for each in warnings if each.field not in hidden]
+    return job, pairs + [(field, _HIDDEN_WARNING) for field in hidden if field not in job.intended]
+
+
+def _check_jobs(documents: Sequence[dict[str, Any]], *, strict: bool) -> tuple[Problems, Problems]:
+    """Return the errors and the warnings, with fields as the server names them."""
+    errors: list[FieldProblem] = []
+    warnings: list[FieldProblem] = []
+    jobs: dict[str, Job] = {}
+    paths: dict[str, str] = {}
+    for index, document in enumerate(documents):
+        path = f"jobs.{index}"
+        try:
+            job, notes = check_new_job(document)
+        except SpecError as error:
+            errors += [(f"{path}.{field}", text) for field, text in error.errors]
+        else:
+            jobs[job.name] = job
+            paths[job.name] = path
+            warnings += [(f"{path}.{field}", strict_message(field, text) if strict else text) for field, text in notes]
+    try:
+        find_former_names(documents)
+        order_in_batches(jobs, None, paths.__getitem__)
+    except SpecError as error:
+        errors += error.errors
+    return errors, warnings
+
+
+def _find_error(plan: PlannedChange) -> str:
+    """Run the checks that planning a change leaves to the server."""
+    try:
+        if plan.kind == "channel":
+            check_transport(parse_channel(plan.name, _with_dummy_secrets(plan.document)))
+        elif plan.kind == "role":
+            parse_role(plan.name, plan.document)
+        elif plan.kind == "settings":
+            parse_settings(plan.document)
+    except (SpecError, HttpError) as error:
+        return str(error)
+    return ""
+
+
+def _with_dummy_secrets(channel: dict[str, Any]) -> dict[str, Any]:
+    """Fill in the required secrets that a channel's file omits, as the server does with the stored ones."""
+    name = str(channel.get("notifier"))
+    options = NOTIFIERS.known[name].options if name in NOTIFIERS.known else ()
+    secrets = {f"notifier_config.{each.name}": "secret" for each in options if each.required and each.type.is_secret}
+    # Of a chat's channel, nothing is left that tells its kind.
+    kind = next((kind for kind in CHANNEL_KINDS if channel.get(kind) not in (None, "")), "slack")
+    target = CHANNEL_KINDS[kind].inputs[0]
+    if target.secret:
+        secrets[target.path] = "https://example.invalid/secret" if target.type == "url" else "0" * 32
+    return with_secrets(channel, {path: secrets[path] for path in find_omitted_secrets(channel, secrets, name)})

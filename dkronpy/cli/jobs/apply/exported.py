@@ -1,0 +1,147 @@
+"""Turns what a server shows into the documents of `dkron job export`: without state, defaults and passwords."""
+
+from __future__ import annotations
+
+import json
+import time
+from argparse import Namespace
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Any, cast
+
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.jobs.apply.check import check_new_job, load_plugins
+from dkronpy.cli.jobs.apply.kinds import HANDLERS_BY_KIND, SETTINGS_NAME, Json, get_defaults
+from dkronpy.cli.jobs.edit import get_editable_fields
+from dkronpy.client import Client, Refused
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.core.model.plain_secrets import find_plaintext_secrets
+from dkronpy.core.model.references import find_references
+from dkronpy.core.model.unknown_fields import inspect_record
+from dkronpy.core.options.hidden_options import HIDDEN_MARKER, find_marker_fields
+from dkronpy.core.options.option_texts import options_as_text
+from dkronpy.core.values.differences import flatten_fields
+from dkronpy.core.values.document import Document, writable_fields
+from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.core.values.passwords import contains_password, is_password
+
+
+def collect_documents(context: CommandContext, arguments: Namespace) -> tuple[dict[str, Json], bool]:
+    """Return the documents by the stems of their files' names, and whether none was left out for a password."""
+    load_plugins()
+    client = context.client
+    chosen = [*map(client.job, arguments.names)] or [job for job in client.jobs() if not job.get("pruned")]
+    jobs = {("job", job["name"]): job for job in chosen}
+    queue: list[tuple[str, str]] = [*jobs]
+    queue += [("calendar", each["name"]) for each in client.calendars() if each["all_jobs"]]
+    if arguments.with_related:
+        queue.append(("settings", SETTINGS_NAME))
+    seen = set(queue)
+    documents: dict[str, Json] = {}
+    missing: list[str] = []
+    is_complete = True
+    for kind, name in queue:
+        shown = jobs.get((kind, name)) or (_fetch(client, kind, name) if arguments.with_related else None)
+        if shown is None or shown.get("secrets"):  # Without its secrets, a channel would not work.
+            missing.append(f"{kind}/{name}")
+            continue
+        if not shown.get("defined", True):  # Jobs may name a group that has no definition.
+            continue
+        if kind == "job":
+            document = _export_job(context, shown, mask=not arguments.with_passwords)
+        else:
+            record = HANDLERS_BY_KIND[kind].record
+            fields = {field.name: shown.get(field.name) for field in writable_fields(record)}
+            document = {"kind": kind, "name": name, **_shorten(fields, record)}
+        if not arguments.with_passwords and (passwords := ", ".join(_find_passwords(document))):
+            context.warn(f"{kind}/{name} is left out for a password in {passwords}: remove it, or add --with-passwords")
+            is_complete = False
+            continue
+        documents[name if kind == "job" else f"{kind}.{name}"] = document
+        needs = sorted({*_find_needs(kind, shown)} - seen)
+        seen.update(needs)
+        queue += needs
+    if missing:
+        fix = "create them there first" if arguments.with_related else "--with-related adds those without secrets"
+        context.warn(f"another cluster also needs {', '.join(sorted(missing))}: {fix}")
+    return documents, is_complete
+
+
+def _fetch(client: Client, kind: str, name: str) -> Mapping[str, Any] | None:
+    """Return an object, or None if the caller can't read it."""
+    if kind == "secret":
+        return None
+    try:
+        return client.job(name) if kind == "job" else HANDLERS_BY_KIND[kind].read(client, name)
+    except Refused as error:
+        if error.status not in (403, 404):
+            raise
+        return None
+
+
+def _find_needs(kind: str, shown: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    if kind == "job":
+        job = parse_document(Job, shown)
+        yield from (reference for reference in find_references(job) if reference.name not in ("", "(hidden)"))
+        yield from (("job", name) for name in job.parents)
+        yield from (("group", name) for name in job.concurrency_groups)
+    elif escalation := shown.get("escalate"):
+        yield from (("channel", name) for name in escalation["to"] if name != OWNER_CHANNEL)
+
+
+def _export_job(context: CommandContext, shown: Any, *, mask: bool) -> Json:
+    """Return a job's document, and warn of what only the cluster that has the job takes back."""
+    job = parse_document(Job, shown)
+    passwords = {field for field, _ in find_plaintext_secrets(job) if mask}
+
+    def hide(path: str, options: Mapping[str, Any]) -> Json:
+        return {name: HIDDEN_MARKER if f"{path}.{name}" in passwords else value for name, value in options.items()}
+
+    fields = get_editable_fields(shown)
+    fields["executor_config"] = hide("executor_config", {name: _unfold(job, name) for name in job.executor_config})
+    fields["processors"] = {name: hide(f"processors.{name}", options) for name, options in job.processors.items()}
+    document = _shorten(fields, Job)
+    fix = "is hidden, because it seems to hold a password: use dkron secret set, and write {{secret: NAME}}"
+    problems = [(field, fix) for field in find_marker_fields(document)]
+    try:
+        check_new_job(document, time.time_ns())
+    except SpecError as error:
+        problems += error.errors
+    for field, message in problems:
+        context.warn(f"warning: {job.name} can't be created anew from its file: {field}: {message}")
+    return document
+
+
+def _unfold(job: Job, option: str) -> object:
+    """Return an option's JSON text as a list or an object, if that is stored as the very same text."""
+    text = job.executor_config[option]
+    with suppress(ValueError, RecursionError):
+        value = json.loads(text, parse_float=str)
+        given, stored = ({"executor": job.executor, "executor_config": {option: each}} for each in (value, text))
+        if options_as_text(given) == (stored, []):
+            return value
+    return text
+
+
+def _shorten(value: Any, record: type[Document] | None) -> Any:
+    """Remove the defaults from a record's fields at every depth, and use its short form if it has one."""
+    if record is None:
+        return value
+    if isinstance(value, list):
+        return [_shorten(item, record) for item in cast("list[Any]", value)]
+    defaults = get_defaults(record)
+    nested = inspect_record(record)[1]
+    changed = (key for key in value if value[key] not in (None, defaults.get(key)))
+    kept = {key: _shorten(value[key], nested.get(key)) for key in changed}
+    return next((part for part in kept.values() if record.expand_shorthand(part) == kept), kept)
+
+
+def _find_passwords(document: Json) -> Iterator[str]:
+    """Yield the fields that seem to hold a password, but for which a server can't restore a hidden value."""
+    fields = {key: value for key, value in document.items() if key not in ("executor_config", "processors", "tags")}
+    fields["schedules"] = {str(index): each for index, each in enumerate(document.get("schedules", ()))}
+    fields["parameters"] = {each["name"]: each.get("default") for each in document.get("parameters", ())}
+    for path, text in flatten_fields(fields):
+        if isinstance(text, str) and (is_password(path.rpartition(".")[2], text) or contains_password(text)):
+            yield path
