@@ -2695,6 +2695,41 @@ paths:
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
         '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/rename:
+    post:
+      operationId: renameJob
+      x-needs: edit
+      tags: [jobs]
+      summary: Rename a job, with its history, dependents and silences. Its runs in flight continue.
+      description: Your roles must allow you to write the job under both names, and to edit its dependents.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name]
+              properties:
+                name: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: The job's new name.}
+              additionalProperties: false
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Renamed'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/jobs/{job}/rerun:
     post:
       operationId: rerunFailure
@@ -7222,8 +7257,8 @@ components:
         cut: {type: boolean, description: 'Whether values were too large, so that they are shortened or left out.'}
     Action:
       type: string
-      enum: [created, changed, enabled, disabled, deleted, restored, ran, ended, cleared, paused, resumed, drained, undrained, used, tested,
-        acknowledged, read, reported, imported, switched, left, drilled, signed-in, signed-out, refused]
+      enum: [created, changed, enabled, disabled, deleted, renamed, restored, ran, ended, cleared, paused, resumed, drained, undrained,
+        used, tested, acknowledged, read, reported, imported, switched, left, drilled, signed-in, signed-out, refused]
     Alarm:
       type: object
       description: A fault of the cluster.
@@ -9193,6 +9228,17 @@ components:
       required: [lacking]
       properties:
         lacking: {type: string, description: Why the comparisons may not be current; empty if they are.}
+    Renamed:
+      type: object
+      description: A job that has been renamed.
+      required: [name, previous_name, notices]
+      properties:
+        name: {type: string}
+        previous_name: {type: string}
+        notices:
+          type: array
+          items: {type: string}
+          description: What the new name changes, and what has to be adapted to it.
     Rerun:
       type: object
       description: A run that repeats an earlier one.

@@ -33,6 +33,7 @@ from dkronpy.api.jobs.calendars import CalendarRoutes
 from dkronpy.api.jobs.folders import JobSearchRoutes
 from dkronpy.api.jobs.graph import GraphRoutes
 from dkronpy.api.jobs.groups import GroupRoutes
+from dkronpy.api.jobs.rename import RenameRoutes
 from dkronpy.api.jobs.restore import RestoreRoutes
 from dkronpy.api.jobs.routes import JobRoutes
 from dkronpy.api.jobs.schedules import HeatmapRoutes, ScheduleRoutes
@@ -71,6 +72,7 @@ def create_application(
     app[MAINTENANCE_KEY] = OwnerMaintenance(services, owners)
     resources = (
         JobRoutes(context),
+        RenameRoutes(context),
         JobSearchRoutes(context),
         ExecutionRoutes(context),
         RunRoutes(context),

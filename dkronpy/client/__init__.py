@@ -96,6 +96,7 @@ __all__ = [
     "Recipient",
     "Recipients",
     "Refused",
+    "Renamed",
     "Rerun",
     "Retention",
     "Role",

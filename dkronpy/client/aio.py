@@ -128,6 +128,10 @@ class AsyncClient:
     async def set_disabled(self, name: str, disabled: bool) -> shapes.Job:
         return await self._request("PATCH", _job_path(name), body={"disabled": disabled})
 
+    async def rename_job(self, name: str, new_name: str) -> shapes.Renamed:
+        """Rename a job, with its history, dependents and silences. Its runs in flight continue."""
+        return await self._request("POST", f"{_job_path(name)}/rename", body={"name": new_name})
+
     async def set_shadow(self, name: str, shadow: bool) -> shapes.Job:
         """Make a job a shadow, or let it run. This changes nothing in the job's old scheduler."""
         return await self._request("PATCH", _job_path(name), body={"shadow": shadow})

@@ -132,6 +132,10 @@ class Client:
     def set_disabled(self, name: str, disabled: bool) -> shapes.Job:
         return self._request("PATCH", _job_path(name), body={"disabled": disabled})
 
+    def rename_job(self, name: str, new_name: str) -> shapes.Renamed:
+        """Rename a job, with its history, dependents and silences. Its runs in flight continue."""
+        return self._request("POST", f"{_job_path(name)}/rename", body={"name": new_name})
+
     def set_shadow(self, name: str, shadow: bool) -> shapes.Job:
         """Make a job a shadow, or let it run. This changes nothing in the job's old scheduler."""
         return self._request("PATCH", _job_path(name), body={"shadow": shadow})

@@ -1093,6 +1093,15 @@ class Recipients(TypedDict):
     """What the servers' settings send after every run."""
 
 
+class Renamed(TypedDict):
+    """A job that has been renamed."""
+
+    name: str
+    previous_name: str
+    notices: list[str]
+    """What the new name changes, and what has to be adapted to it."""
+
+
 class Rerun(TypedDict):
     """A run that repeats an earlier one."""
 

@@ -167,7 +167,10 @@ class ServerStorage:
         settings = self._context.settings()
         audit_keeper = AuditArchiver(self.store, self.mirror, self.history.audit_log, settings.retention_activity)
         async with asyncio.TaskGroup() as group:
-            pruning = prune_history(self.history, settings, self.mirror.jobs, self._is_leader)
+            # Runs that are still under a job's old name would be pruned without regard to its own retention.
+            pruning = prune_history(
+                self.history, settings, self.mirror.jobs, lambda: self._is_leader() and not self.mirror.open_renames
+            )
             start_critical_task(group, pruning, "pruning")
             start_critical_task(group, audit_keeper.run(self._is_leader), "audit log")
             start_critical_task(group, index_outputs(self.history, self._is_leader), "output index")

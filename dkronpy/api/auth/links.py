@@ -166,6 +166,7 @@ class LinkRoutes(ContextResource, tag="links"):
         self._catalog.links.check(name, token, self._owners.find_lost_access)
         group = await self._catalog.links.use(name, token, self._owners.find_lost_access)
         id, _, _ = token.partition(".")
+        name = self._catalog.links.find_job(name, token)
         log.info("a signed link has triggered a run", extra={"job": name, "link": id, "group": group})
         return self._respond_used(request, IdempotentRequest(name, str(group)))
 

@@ -20,12 +20,14 @@ from dkronpy.api.base.schemas import Timestamp, one_of
 from dkronpy.core.model.auth import audit
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.planner.state.rename import follow_renames
 from dkronpy.core.values.differences import MASK, Concealed, FieldValues, conceal_values, diff_for_audit, flatten_fields
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.passwords import contains_password, is_password
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.storage.catalog.job_names import resolve_job_name
+from dkronpy.storage.catalog.writers.renames import former_names
 from dkronpy.storage.history.contract import AuditEventWithId, AuditQuery
 
 MAX_PAGE_EVENTS: Final = 1000
@@ -132,19 +134,22 @@ class AuditLogRoutes(ContextResource, tag="cluster"):
         visibility = self._visibility_of(request)
         events, cursor = await self._read_page(self._build_query(query), visibility, query.limit)
         if query.job_values:
-            names = {event.name for _, event in events if is_job_write(event)}
+            renames = self._mirror.past_renames
+            jobs = {id: follow_renames(renames, one.name, one.at) for id, one in events if is_job_write(one)}
+            names = set(jobs.values())
             edits = {name: visibility.redact_edits(await self._catalog.jobs.list_edits(name)) for name in names}
-            events = [(id, with_job_values(one, edits[one.name]) if is_job_write(one) else one) for id, one in events]
+            events = [(id, with_job_values(one, edits[jobs[id]]) if id in jobs else one) for id, one in events]
         items = [describe_audit_event(id, event, values=sees_values(visibility, event)) for id, event in events]
         return respond(request, items, headers={"X-Next-Cursor": cursor} if cursor else None)
 
     def _build_query(self, query: _AuditParameters) -> AuditQuery:
         ends = [end for end in (query.cursor, "" if query.until is None else first_id_at(query.until + 1)) if end]
+        names = {query.name, resolve_job_name(self._mirror, query.name), *former_names(self._mirror, query.name)}
         return AuditQuery(
             by=query.by,
             action=query.action,
             kind=query.kind,
-            names=frozenset({query.name, resolve_job_name(self._mirror, query.name)} if query.name else ()),
+            names=frozenset(names if query.name else ()),
             origin=query.origin,
             allowed=query.allowed,
             since="" if query.since is None else first_id_at(query.since),

@@ -358,4 +358,4 @@ def _collect_warnings(written: JobWriteResult, data: dict[str, Any], notes: Note
 
 def _check_same_name(data: dict[str, Any], name: str) -> None:
     if data.get("name") is not None and name_in(data) != name:
-        raise responses.invalid("name", f"must be {name!r}, as in the path: jobs can't be renamed, so create a new one")
+        raise responses.invalid("name", f"must be {name!r}, as in the path: POST /v1/jobs/{name}/rename renames it")

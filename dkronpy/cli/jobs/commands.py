@@ -36,7 +36,7 @@ _VERDICT_STYLES = {
 _NEARBY_FIRE_COUNT: Final = 2
 """How many fires `explain` describes before and after the time."""
 _HELP_SECTIONS: Final = {
-    "to define jobs": ("create", "edit", "delete", "enable", "disable", "toggle", "shadow", "detach"),
+    "to define jobs": ("create", "edit", "rename", "delete", "enable", "disable", "toggle", "shadow", "detach"),
     "to keep them in files": ("apply", "export", "schema"),
     "to run them": ("run", "rerun", "kill", "trigger", "backfill", "ping"),
     "to watch them": ("list", "show", "logs", "next", "explain", "graph"),

@@ -1,4 +1,4 @@
-"""`dkron job edit`: change a job in an editor, or replace its script."""
+"""`dkron job edit` and `rename`: change a job in an editor, replace its script, or give it another name."""
 
 from __future__ import annotations
 
@@ -41,6 +41,18 @@ def add_commands_to(group: CommandParser) -> None:
     ]
     edit.add_argument("name", metavar="JOB")
     edit.add_argument("--script", metavar="FILE", help="run this script from now on; - reads standard input")
+
+    rename = group.add_command("rename", rename_job, "rename a job, with its history, dependents and silences")
+    rename.examples = ["dkron job rename backup db-backup"]
+    rename.add_argument("name", metavar="JOB")
+    rename.add_argument("new_name", metavar="NEW")
+
+
+def rename_job(context: CommandContext, arguments: Namespace) -> None:
+    renamed = context.client.rename_job(arguments.name, arguments.new_name)
+    context.output.print_result(renamed, f"Renamed job {renamed['previous_name']} to {renamed['name']}.")
+    for notice in renamed["notices"]:
+        context.note(f"Note: {notice}.")
 
 
 def edit_job(context: CommandContext, arguments: Namespace) -> None:

@@ -51,6 +51,8 @@ class HistoryWriter:
     _on_stored: Callable[[StoredBatch], None]
     _before_output: Callable[[Sequence[OutputChunk]], Awaitable[None]]
     _send_kills: Callable[[Sequence[KillExecution]], None]
+    _prepare: Callable[[], Awaitable[None]] | None = None
+    """Work on the history that has to succeed before anything is written."""
 
     def __post_init__(self) -> None:
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
@@ -103,6 +105,9 @@ class HistoryWriter:
             self._wake.clear()
             while self._queue or self._late_reports or self._inventories:
                 try:
+                    if self._prepare is not None:
+                        await self._prepare()
+                        self._prepare = None
                     if self._queue:
                         await self._write_batch()
                     if self._late_reports:

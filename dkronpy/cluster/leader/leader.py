@@ -18,6 +18,7 @@ from dkronpy.cluster.leader.commit import Committer
 from dkronpy.cluster.leader.connections import ExecutorSync
 from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
 from dkronpy.cluster.leader.maintenance import DeletionQueue
+from dkronpy.cluster.leader.renames import Renamer, plan_last_step
 from dkronpy.cluster.leader.resources import LeaderResources, TermContext
 from dkronpy.cluster.leader.sessions import NodeSession, NodeSessions
 from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
@@ -31,6 +32,7 @@ from dkronpy.core.planner.missing_nodes import awaits_its_node
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.results import OUT_OF_CONTACT_ERROR
 from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.planner.step import PendingDispatch, Step
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -60,7 +62,7 @@ STALL_THRESHOLD_NS = 5 * SECOND
 
 class Leader:
     """Schedules jobs until `stop`, or until the scheduler state has to be reloaded: when the clock jumps, the default
-    time zone changes, or fires are suspended or resumed."""
+    time zone changes, a job is renamed, or fires are suspended or resumed."""
 
     def __init__(
         self, resources: LeaderResources, epoch: Versioned[Epoch], scheduler: SchedulerState, jumps: ClockJumpDetector
@@ -73,8 +75,14 @@ class Leader:
         self._wake = asyncio.Event()
         observe_commit = resources.metrics.commit_seconds.observe
         self._committer = Committer(resources.store, resources.keys, epoch, resources.mirror.cursor, observe_commit)
+        renamer = Renamer(resources, epoch)
         self._history = HistoryWriter(
-            history, resources.catalog.feed, self._acknowledge, self._before_output, self._send_kills
+            history,
+            resources.catalog.feed,
+            self._acknowledge,
+            self._before_output,
+            self._send_kills,
+            renamer.prepare_history,
         )
         self.sessions = NodeSessions(
             epoch.value,
@@ -85,11 +93,13 @@ class Leader:
             wake=self._wake.set,
             started=self._on_started,
             secret=resources.catalog.secrets.read_value,
+            renames=resources.mirror.past_renames,
         )
         scheduler.spools = self.sessions.spools
         quantiles = resources.metrics.job_renderer.quantiles
         self._statistics = StatisticsWriter(history, quantiles, scheduler.jobs, scheduler.states, self._on_folded)
         self._deletions = DeletionQueue(resources, scheduler.inbox, self._statistics, self._wake.set)
+        self._deletions.add(lambda: renamer.move_histories(self._statistics.write_lock))
         term = TermContext(resources, epoch.value, scheduler, self.sessions.node_requests, self._wake.set)
         self._tasks = [make(term) for make in resources.tasks]
         self._executors = ExecutorSync(resources, self.sessions.executors_by_node)
@@ -174,6 +184,10 @@ class Leader:
                 # The next leader starts from the mirror, in the same epoch.
                 await wait_for_mirror(resources, self._committer.revision)
                 self.clock_set = clock_set
+                return
+            if resources.mirror.renames_in(RenameStage.REQUESTED) and (last_step := plan_last_step(scheduler)):
+                await self._committer.commit(last_step)
+                await wait_for_mirror(resources, self._committer.revision)
                 return
             if (wait := self._delay_for_pending_starts(now)) > 0:
                 await self._sleep(wait)

@@ -233,6 +233,10 @@ class DeletionQueue:
         while True:
             await (await self._queue.get())()
 
+    def add(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Add other work, for which later deletions have to wait."""
+        self._queue.put_nowait(work)
+
     def clear_history(self, name: str) -> None:
         """Delete a job's history, as a record in the store requests."""
 

@@ -95,7 +95,7 @@ def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspe
             scheduler.queue.set_limit(unquote(name), None if new is None else new.max)
         case "calendars" if new is not None:
             scheduler.exclusions = Exclusions({**scheduler.exclusions.records, name: new})
-        case "timezone":
+        case "timezone" | "renames":
             return True
         case _:
             return False

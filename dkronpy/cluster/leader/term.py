@@ -9,6 +9,7 @@ from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
 from dkronpy.cluster.leader.connections import keep_local_session, keep_session
 from dkronpy.cluster.leader.leader import Leader, wait_for_mirror
+from dkronpy.cluster.leader.renames import Renamer
 from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.sessions import NodeClocks, NodeSessions
 from dkronpy.cluster.leader.state_sync import load_scheduler_state
@@ -103,6 +104,7 @@ async def take_over(resources: LeaderResources, epoch: Versioned[Epoch], correct
     from the future. Raises LeadershipLostError."""
     jumps = ClockJumpDetector(wall_clock_offset(resources.now()))
     await wait_for_mirror(resources, epoch.revision)
+    await Renamer(resources, epoch).rename_records()
     await resources.suspension.check()
     await correction.run()
     await resources.suspension.apply_transition(resources, epoch)

@@ -6,8 +6,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from msgspec import structs
+
 from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.features.alerts.model.channel import ChannelRecord
 from dkronpy.features.alerts.model.notification import Alarm, LegacyAbsences, Notification
@@ -32,6 +35,20 @@ def _audit_fields(id: str, silence: Silence) -> tuple[ObjectKind, str, FieldValu
     return ObjectKind.SILENCE, silence.job, {"id": id}
 
 
+def _rename_in_silence(rename: Rename, silence: Silence) -> Silence:
+    return structs.replace(silence, jobs=rename.names(silence.jobs))
+
+
+def _rename_in_notification(rename: Rename, notification: Notification) -> Notification:
+    subjects = tuple(
+        structs.replace(subject, name=rename.new, opened_as=subject.opened_as or rename.old)
+        if subject.name == rename.old and subject.outage.concerns_job
+        else subject
+        for subject in notification.subjects
+    )
+    return structs.replace(notification, subjects=subjects, broken_again=rename.names(notification.broken_again))
+
+
 _CHANNEL_LIFE_CYCLE = replace(CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.REFUSED)
 _NOTIFICATION_LIFE_CYCLE = replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT, channel=OnDelete.KEPT)
 _ALARM_LIFE_CYCLE = replace(LOCAL_LIFE_CYCLE, job=OnDelete.DELETED_LATER, channel=OnDelete.DELETED_LATER)
@@ -42,9 +59,11 @@ _SILENCE_LIFE_CYCLE = replace(
 )
 
 CHANNELS: Final = NamedKind("channels", ChannelRecord, _CHANNEL_LIFE_CYCLE)
-NOTIFICATIONS: Final = NamedKind("notifications", Notification, _NOTIFICATION_LIFE_CYCLE)
+NOTIFICATIONS: Final = NamedKind(
+    "notifications", Notification, _NOTIFICATION_LIFE_CYCLE, rename=_rename_in_notification
+)
 """Each record is a message to one channel, with its delivery status. The ids sort by creation time."""
-SILENCES: Final = NamedKind("silences", Silence, _SILENCE_LIFE_CYCLE)
+SILENCES: Final = NamedKind("silences", Silence, _SILENCE_LIFE_CYCLE, rename=_rename_in_silence)
 """The leader deletes the silences that have ended."""
 ALARMS: Final = QuotedKind("alarms", Alarm, _ALARM_LIFE_CYCLE)
 ABSENCES: Final = QuotedKind("absences", LegacyAbsences, LOCAL_LIFE_CYCLE)

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from dkronpy.api.base.access import ANONYMOUS
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
+from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.alerts.store.channels import ChannelWriter
@@ -89,6 +90,8 @@ class RecordCopier(Writer):
             return None
         # Each write requires the pairing record to be unchanged, so that nothing is overwritten after a takeover.
         fence = guard_unchanged(self._keys.of(PAIRING)(), pairing)
+        if not await self._repeat_renames(fence):
+            return None
         keys_by_problem: dict[str, list[str]] = {}
         for batch in _batches(self._to_copy):
             problems = await asyncio.gather(*(self._write(key, fence, pairing.value.unseen) for key in batch))
@@ -103,6 +106,26 @@ class RecordCopier(Writer):
         if deleted := sorted(self._deleted_only_here()):
             keys_by_problem[_DELETED_MESSAGE] = deleted
         return CopyResult(tuple(problem.format(join_names(keys)) for problem, keys in keys_by_problem.items()), unseen)
+
+    async def _repeat_renames(self, fence: Guard) -> bool:
+        """Have this cluster's leader repeat the other's renames, and return whether the jobs can be written. Copied
+        as a deletion and a new job, a rename would lose the history that this cluster has."""
+        kind = self._keys.rename
+        for key in sorted(key for key in self._to_copy if key.startswith(f"{kind.name}/")):
+            id = key.partition("/")[2]
+            text = self._to_copy[key]
+            if text is not None and id not in self._mirror.renames and (rename := kind.decode(text)).at:
+                if self._mirror.open_renames:  # An earlier one may still use one of the names.
+                    return False
+                stage = RenameStage.REQUESTED if rename.old in self._mirror.jobs else RenameStage.ENDED
+                request = Put(kind(id), encode(replace(rename, stage=stage, at=0)))
+                if await self._apply([fence, Guard(request.key, 0)], [request]):
+                    return False
+            del self._to_copy[key]
+        return all(
+            rename.stage is RenameStage.HISTORY and not self._to_copy.get(f"{self._keys.job.name}/{rename.old}")
+            for rename in self._mirror.open_renames.values()
+        )
 
     def _queue_changes(self, response: SyncResponse) -> bool:
         """Queue the changed records, and return whether all changes are known now."""

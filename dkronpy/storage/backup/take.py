@@ -38,7 +38,7 @@ from dkronpy.storage.backup.file import (
 )
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import OnBackup
-from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History
+from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History, HistoryError
 from dkronpy.storage.store.contract import CompactedError, Delete, Put, Store, list_all
 
 PAGE_ENTRIES = 1000
@@ -90,6 +90,9 @@ async def take_backup(
             lines += 1
         progress(lines)
         after = statistics[-1].job
+    renames = await list_all(store, keys.rename(""))
+    if any(values.get(entry.key.removeprefix(keys.root)) != entry.value for entry in renames):
+        raise HistoryError("a job was renamed meanwhile, so its runs would be missing: take the backup again")
 
 
 async def _write_audit_events(history: History, keys: Keys, values: Collection[str], write: _WriteLine) -> int:

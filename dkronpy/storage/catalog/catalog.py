@@ -22,6 +22,7 @@ from dkronpy.storage.catalog.writers.controls import (
 from dkronpy.storage.catalog.writers.external_runs import ExternalRunWriter, PingWriter
 from dkronpy.storage.catalog.writers.idempotency import IdempotencyRecords
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+from dkronpy.storage.catalog.writers.renames import RenameWriter
 from dkronpy.storage.catalog.writers.requests import BackfillWriter, LeaderRequestWriter, LinkWriter
 from dkronpy.storage.catalog.writers.secrets import EncryptedRecords, JobSecretWriter, SecretCipher
 from dkronpy.storage.catalog.writers.trials import TrialWriter
@@ -64,6 +65,7 @@ class Catalog:
         self.cipher = cipher
         self.hooks = hooks
         self.jobs = JobRecordWriter(store, mirror, now, hooks)
+        self.renames = RenameWriter(store, mirror, now, hooks)
         self.requests = LeaderRequestWriter(store, mirror, now)
         self.idempotency_records = IdempotencyRecords(store, mirror, now)
         self.trials = TrialWriter(store, mirror, now)

@@ -20,6 +20,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.runs.external_runs import HostReport, PingKey
 from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.planner.timing.clock_correction import correct_calendar, correct_pause
 from dkronpy.storage.catalog.kinds import (
     AnyKind,
@@ -66,13 +67,17 @@ class Keys:
 
         # Jobs are not PROTECTED as a kind. That depends on the job, because a job from a directory can be read again.
         blocks_deletion = replace(SHARED_LIFE_CYCLE, job=OnDelete.REFUSED, channel=OnDelete.REFUSED)
-        self.job = add(NamedKind("jobs", Job, replace(blocks_deletion, backup=OnBackup.RESTORED_LAST)))
+        job_life_cycle = replace(blocks_deletion, backup=OnBackup.RESTORED_LAST)
+        self.job = add(NamedKind("jobs", Job, job_life_cycle, rename=Rename.job))
         edit_life_cycle = replace(LOCAL_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)
         self.edit = add(NumberedKind("edits", Edit, edit_life_cycle, mirrored=False))
-        self.state = add(NamedKind("states", JobState, replace(SHARED_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)))
-        self.run = add(NumberedKind("runs", records.RunRecord, LOCAL_JOB_LIFE_CYCLE))
+        state_life_cycle = replace(SHARED_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)
+        self.state = add(NamedKind("states", JobState, state_life_cycle, rename=Rename.state))
+        self.run = add(NumberedKind("runs", records.RunRecord, LOCAL_JOB_LIFE_CYCLE, rename=Rename.run))
         # A standby only copies the run requests that are planned for a later time.
-        self.trigger = add(NumberedKind("triggers", records.TriggerRecord, SHARED_JOB_LIFE_CYCLE))
+        self.trigger = add(
+            NumberedKind("triggers", records.TriggerRecord, SHARED_JOB_LIFE_CYCLE, rename=Rename.trigger)
+        )
         self.host_report = add(LabelledKind("hostreports", HostReport, LOCAL_JOB_LIFE_CYCLE))
         self.ping = add(NamedKind("pings", PingKey, SHARED_JOB_LIFE_CYCLE))
         self.kill = add(ExecutionKind("kills", records.KillRecord, LOCAL_JOB_LIFE_CYCLE))
@@ -80,6 +85,7 @@ class Keys:
         self.imported = add(NamedKind("imported", records.ImportedRuns, LOCAL_JOB_LIFE_CYCLE))
         self.backfill = add(NamedKind("backfills", records.Backfill, replace(SHARED_LIFE_CYCLE, job=OnDelete.DELETED)))
         self.link = add(LabelledKind("links", Link, SHARED_JOB_LIFE_CYCLE))
+        self.rename = add(NamedKind("renames", Rename, replace(SHARED_LIFE_CYCLE, job=OnDelete.KEPT)))
 
         calendar_life_cycle = replace(CONFIG_LIFE_CYCLE, job=OnDelete.KEPT)
         self.calendar = add(NamedKind("calendars", CalendarRecord, calendar_life_cycle, correct_times=correct_calendar))

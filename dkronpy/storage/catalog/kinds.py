@@ -17,6 +17,7 @@ import msgspec
 from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import execution_id, parse_execution_id
+from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.units import TimeNs
 
@@ -96,6 +97,7 @@ Record = TypeVar("Record")
 class RecordKind(ABC, Generic[Id, Record]):
     """One kind of record. `name` is the first part of its keys. With `mirrored`, servers keep all records of the kind
     in memory. After a clock was ahead, `correct_times(record, now)` returns the record without times later than `now`.
+    `rename(rename, record)` returns a mirrored record with the new name of a job that it mentions.
 
     `Keys` binds a kind to a keyspace. Calling the bound kind with a record's id then returns the record's key."""
 
@@ -107,11 +109,13 @@ class RecordKind(ABC, Generic[Id, Record]):
         *,
         mirrored: bool = True,
         correct_times: Callable[[Record, TimeNs], Record] | None = None,
+        rename: Callable[[Rename, Record], Record] | None = None,
     ) -> None:
         self.name = path.partition("/")[0]
         self.life_cycle = life_cycle
         self.mirrored = mirrored
         self.correct_times = correct_times
+        self.rename = rename
         self.decode = msgspec.json.Decoder(record).decode
         self._relative_path = path
         self._root: str | None = None
@@ -120,6 +124,11 @@ class RecordKind(ABC, Generic[Id, Record]):
     def _path(self) -> str:
         assert self._root is not None, "a key needs a keyspace: take the kind from `Keys.of`"
         return self._root + self._relative_path
+
+    @property
+    def is_keyed_by_job(self) -> bool:
+        """Whether the keys begin with the name of the job that owns the record. Such a name is never quoted."""
+        return self.life_cycle.job in (OnDelete.DELETED, OnDelete.DELETED_LATER) and not isinstance(self, QuotedKind)
 
     def bind(self, root: str) -> Self:
         """Return a copy of this kind that is bound to the keyspace whose keys begin with `root`."""

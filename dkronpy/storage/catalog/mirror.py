@@ -21,6 +21,7 @@ from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, Ru
 from dkronpy.core.model.references import Reference, find_references
 from dkronpy.core.model.runs.execution import Execution, execution_id
 from dkronpy.core.options import executors
+from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.schedule.zones import set_default_zone
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import rollback
@@ -99,6 +100,7 @@ class Mirror:
         self.imported = self.table(keys.imported)
         self.backfills = self.table(keys.backfill)
         """The newest backfill of each job that has had one."""
+        self.renames = self.table(keys.rename)
         self.drains = self.table(keys.drain)
         self.concurrency_groups = self.table(keys.concurrency_group)
         self.calendars = self.table(keys.calendar)
@@ -130,6 +132,8 @@ class Mirror:
         """The number of jobs that were loaded from a directory."""
         self.outages: set[str] = set()
         """The names of the jobs that have failed and not recovered yet."""
+        self.open_renames: dict[str, Rename] = {}
+        """The renames that have not ended, by id."""
         self.links: dict[str, dict[str, Versioned[Link]]] = {}
         """Signed links, by job and id."""
 
@@ -165,6 +169,14 @@ class Mirror:
     def node_limits(self) -> dict[str, NodeLimits]:
         """The restrictions on what each node may run, by node name. Unrestricted nodes are left out."""
         return {node: record.value for node, record in self.table(self.keys.node_limits).items()}
+
+    @property
+    def past_renames(self) -> list[Rename]:
+        """The renames that have changed a job's name, oldest first."""
+        return sorted((stored.value for stored in self.renames.values() if stored.value.at), key=lambda one: one.at)
+
+    def renames_in(self, *stages: RenameStage) -> dict[str, Rename]:
+        return {id: rename for id, rename in self.open_renames.items() if rename.stage in stages}
 
     @property
     def cursor(self) -> Versioned[Cursor] | None:
@@ -385,6 +397,10 @@ class Mirror:
                 _replace(self.links.setdefault(name, {}), rest, new)
                 if not self.links[name]:
                     del self.links[name]
+            case "renames" if record is not None and record.stage is not RenameStage.ENDED:
+                self.open_renames[name] = record
+            case "renames":
+                self.open_renames.pop(name, None)
             case "executors":
                 executors.register_from_cluster(name, record)
             case "timezone":

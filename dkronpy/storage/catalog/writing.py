@@ -17,6 +17,7 @@ from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS, AuditAction, AuditEv
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, IdempotencyRecord, IdempotentRequest
+from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.values.differences import FieldValues, diff_for_audit
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.cascade import Cascade, Orphan
@@ -82,6 +83,13 @@ class HasDependentsError(JobError):
 
 class RecordExistsError(JobError):
     """There is another object of this name, which can't be replaced."""
+
+
+class NameBusyError(RecordExistsError):
+    """Something that ends by itself still uses a job's name."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__("name", f"{reason}: try again later")
 
 
 class EditConflictError(JobError):
@@ -163,6 +171,11 @@ class Writer:
         if (job := self._mirror.jobs.get(name)) is None:
             raise JobNotFoundError(name)
         return job
+
+    def _check_not_renaming(self, name: str, *stages: RenameStage) -> None:
+        for rename in self._mirror.renames_in(*stages).values():
+            if name in (rename.old, rename.new):
+                raise NameBusyError(f"a rename from or to {name!r} has not finished")
 
     async def _update(
         self,

@@ -15,7 +15,7 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history.output import replace_output, store_chunks
+from dkronpy.storage.history.output import MAX_OUTPUT_LIMIT_BYTES, replace_output, store_chunks
 from dkronpy.storage.history.recording import merge_neighbours, remove_executions, write_executions
 from dkronpy.storage.history.tables import Tables
 
@@ -78,6 +78,25 @@ class RemoveRuns(msgspec.Struct, frozen=True, tag="remove"):
         await remove_executions(tables, self.keys)
 
 
+class MoveRuns(msgspec.Struct, frozen=True, tag="move"):
+    """Implements one batch of `History.move`. The originals go last, because MongoDB has no transactions."""
+
+    keys: Sequence[ExecutionKey]
+    job: str
+
+    async def apply(self, tables: Tables) -> None:
+        for key, last in (await tables.last_extents(self.keys)).items():
+            chunks = [OutputChunk(self.job, *key[1:], *piece) for piece in await tables.pieces(key, 0, last.end)]
+            await store_chunks(tables, chunks, lambda _: MAX_OUTPUT_LIMIT_BYTES)
+        moved = [
+            msgspec.structs.replace(one, job=self.job) for one in (await tables.get_executions(self.keys)).values()
+        ]
+        existing = await tables.get_executions([(self.job, *key[1:]) for key in self.keys])
+        await tables.put([execution for execution in moved if execution.key not in existing])
+        await tables.remove(self.keys)
+        await tables.drop_merge_limits({key[0] for key in self.keys})
+
+
 class MergeFires(msgspec.Struct, frozen=True, tag="merge"):
     """Merges the records of skipped or missed fires with their neighbours. `groups` are their run ids, oldest first."""
 
@@ -138,6 +157,7 @@ HistoryChange = (
     | RewriteFires
     | DeleteRuns
     | RemoveRuns
+    | MoveRuns
     | MergeFires
     | WriteStatistics
     | DeleteStatistics

@@ -329,6 +329,11 @@ class History(ABC):
         group in the future."""
 
     @abstractmethod
+    async def move(self, keys: Sequence[ExecutionKey], job: str) -> None:
+        """Give these executions and their output to another job, without counting them again. An output moves even if
+        it has no record yet. What the other job already has under the same id stays."""
+
+    @abstractmethod
     async def rewrite(self, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
         """Overwrite records of the job's skipped or missed fires, without the checks of `write`. None deletes a record
         with its output. Keys that have no record are ignored."""

@@ -162,6 +162,8 @@ class DatabaseAuditLog(AuditLog):
 
 _EXECUTIONS_PER_TRANSACTION = 200
 """The number of executions that one transaction deletes or rewrites. It is small so that other writes get a turn."""
+_EXECUTIONS_PER_MOVE = 25
+"""Moving an execution also copies its output."""
 
 
 class DatabaseHistory(History):
@@ -261,6 +263,11 @@ class DatabaseHistory(History):
         while batch := await self._apply_change(changes.DeleteRuns(job, until, _EXECUTIONS_PER_TRANSACTION)):
             deleted += batch
         return deleted
+
+    async def move(self, keys: Sequence[ExecutionKey], job: str) -> None:
+        for start in range(0, len(keys), _EXECUTIONS_PER_MOVE):
+            await self._apply_change(changes.MoveRuns(keys[start : start + _EXECUTIONS_PER_MOVE], job))
+        self._pruner.mark_changed([job])
 
     async def rewrite(self, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
         pairs = list(records.items())

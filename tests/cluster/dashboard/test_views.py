@@ -198,7 +198,7 @@ def test_use_by_keyboard(filled: Dashboard, dashboard: Dashboard) -> None:
     for leave in (lambda: browser.press("Escape"), lambda: browser.click("dialog button", "Cancel")):
         browser.press("Enter")
         browser.find("button", "Delete")
-        for _ in range(3):  # Disable, Clone, Delete
+        for _ in range(4):  # Disable, Clone, Rename, Delete
             browser.press("Tab")
         browser.press("Enter")
         browser.find("dialog[open]", "Delete view-good?")

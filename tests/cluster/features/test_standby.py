@@ -82,6 +82,25 @@ def tally(witness: Witness, job: str) -> tuple[set[int], set[int]]:
     return missed, doubled
 
 
+def test_a_standby_repeats_a_rename_and_keeps_its_own_history(pair: Pair, witness: Witness) -> None:
+    east, west = pair
+    east.job("report", "true")
+    run = east.ended("report", east.run("report"))
+    west.start()
+    until(lambda: standby(west)["copied_at"], 60, "the jobs are copied")
+    west.post("/v1/standby/promote")
+    with east.stopped():
+        for old, new in (("report", "draft"), ("draft", "summary")):
+            west.post(f"/v1/jobs/{old}/rename", {"name": new})
+        west.job("report", "true")
+    until(lambda: names(east) == {"tick", "report", "summary"}, 60, "the renames are copied")
+    east.post("/v1/standby/promote")
+    assert_soon(lambda: [one["id"] for one in east.executions("summary")] == [run["id"]], 60, "the history has moved")
+    assert (east.executions("report"), east.get("/v1/jobs/summary")["success_count"]) == ([], 1)
+    stop_jobs(east, west, "tick")
+    assert tally(witness, "tick") == (set(), set())
+
+
 def test_a_planned_switch_and_the_way_back_miss_and_double_nothing(pair: Pair, witness: Witness) -> None:
     east, west = pair
     east.job("parent", witness.note(FIRE), schedule="@every 1s", disabled=True)

@@ -14,6 +14,7 @@ from dkronpy.core.model.job import Catchup, CatchupPolicy, Job
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.outage import Escalation, NotificationReason, NotifySettings, Urgency
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from tests.conftest import seeds
@@ -486,6 +487,20 @@ def test_the_incident_of_a_job_that_is_gone_is_closed(*, deleted: bool) -> None:
     world.run(10 * MINUTE)
     assert (world.news(), world.news("pager")[-1]) == (["sync fails"], "sync closed")
     assert ("sync" in world.store.states, world.store.silences) == (not deleted, {})
+
+
+def test_the_incident_of_a_renamed_job_is_closed_under_its_old_name() -> None:
+    world = escalating()
+    store, rename = world.store, Rename("sync", "copy")
+    store.jobs["copy"] = rename.job(store.jobs.pop("sync"))
+    store.states["copy"] = rename.own_state(store.states.pop("sync"))
+    world.take_lead()
+    world.run(3 * HOUR)
+    world.failing["copy"] = world.failing["sync"]
+    world.run(20 * MINUTE)
+    assert world.news("pager") == ["sync fails", "copy works", "copy fails"]
+    keys = [one.subjects[0].key for _, one in world.received if one.channel == "pager"]
+    assert keys == ["job sync", "job sync", "job copy"]
 
 
 def test_every_incident_is_opened_and_closed_however_many_there_are() -> None:

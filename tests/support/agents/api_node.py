@@ -13,6 +13,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -26,12 +27,13 @@ from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.jobs.validation import validate_job
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport
+from dkronpy.cluster.leader.renames import Renamer
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.replication.data_directory import Membership
 from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, Peer, PeerState
-from dkronpy.core.model.records import RunRecord
+from dkronpy.core.model.records import Epoch, RunRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.features.alerts.messages.http import DeliveryError
@@ -46,7 +48,7 @@ from dkronpy.features.migration.feature import MigrationFeature
 from dkronpy.features.standby.feature import StandbyFeature
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writers.audit import Archive
 from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.history.contract import History
@@ -279,6 +281,7 @@ async def api_node(
         _connect(node, host)
     # Not `catalog.run`: its periodic writes would change the store at times that tests can't foresee.
     running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]
+    running.append(asyncio.create_task(_carry_out_renames(node)))
     await mirror.loaded.wait()
     api_hooks = [hooks for feature in built for hooks in feature.api_hooks]
     node.app = create_application(services, JobJsonCache(mirror, now), api_hooks, [feature.routes for feature in built])
@@ -290,6 +293,20 @@ async def api_node(
         await asyncio.wait(running)
         await ended.close()
         await kept.close()
+
+
+async def _carry_out_renames(node: ApiNode) -> None:
+    """Do the leader's part of renames, for which their requests wait."""
+    resources: Any = SimpleNamespace(**vars(node), holds_lease=lambda: True)
+    resources.now = node.catalog.now
+    requested = asyncio.Event()
+    node.mirror.subscribe(lambda _: requested.set(), node.keys.rename)
+    while await requested.wait():
+        requested.clear()
+        if node.cluster.leader_name is not None:
+            epoch = node.mirror.epoch or Versioned(Epoch(0, NODE, 0), 0)
+            await Renamer(resources, epoch).rename_records()
+            await Renamer(resources, epoch).move_histories(asyncio.Lock())
 
 
 def _connect(node: ApiNode, host: FeatureHost) -> None:

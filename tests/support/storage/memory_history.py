@@ -6,6 +6,8 @@ from collections import Counter
 from datetime import date, timedelta
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from dkronpy.storage.history.contract import (
     NO_OVERRIDES,
     AuditEventWithId,
@@ -187,6 +189,18 @@ class MemoryHistory(History):
         if job in self._figures and self._figures[job].figures.origin < until:
             del self._figures[job]
         return len(gone)
+
+    async def move(self, keys: Sequence[Key], job: str) -> None:
+        self._check()
+        if self.broken:
+            raise self.broken
+        for key in keys:
+            new = (job, *key[1:])
+            self._output[new] = self._output.pop(key, {}) | self._output.get(new, {})
+            if key in self._replaced:
+                self._replaced ^= {key, new}
+            if key in self._executions:
+                self._executions.setdefault(new, replace(self._executions.pop(key), job=job))
 
     async def rewrite(self, job: str, records: Mapping[Key, Execution | None]) -> None:
         self._check()

@@ -361,6 +361,7 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
         {("PATCH", "/v1/jobs/backup"): JOB, ("GET", "/v1/jobs"): []},
     ),
     "job silence": (("db-*", "--for", "2h"), {("POST", "/v1/silences"): SILENCE}),
+    "job rename": (("a", "b"), {("POST", "/v1/jobs/a/rename"): {"name": "b", "previous_name": "a", "notices": []}}),
     "job toggle": (("backup",), {("POST", "/v1/jobs/backup/toggle"): JOB}),
     "job trigger": (("backup", "--at", "2026-11-21T12:30Z"), {("POST", "/v1/jobs/backup/run"): {"run": {"group": 5}}}),
     "job unack": (("backup",), {("DELETE", "/v1/jobs/backup/acknowledgement"): TAKEN}),

@@ -35,6 +35,8 @@ class AuditAction(StrEnum):
     ENABLED = "enabled"
     DISABLED = "disabled"
     DELETED = "deleted"
+    RENAMED = "renamed"
+    """A rename of the job was requested. There is an event under each name."""
     RESTORED = "restored"
     """The object was restored from a backup."""
     RAN = "ran"

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from dkronpy.api.base.context import ApiContext, ApiHooks, ExplainRequest
+from dkronpy.api.base.context import ApiContext, ApiHooks, CallerScope, ExplainRequest
 from dkronpy.api.base.job_json import NEVER, ExtraFields
 from dkronpy.api.base.schemas import ToldSchema
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.features.alerts.api.failure_finder import FailureFinder
 from dkronpy.features.alerts.api.silences import SilenceCache
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
 from dkronpy.features.alerts.messages.owners import find_mail_server_channel
-from dkronpy.features.alerts.state.recipients import rule_matches
+from dkronpy.features.alerts.state.recipients import job_recipients, rule_matches
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.storage.catalog.mirror import Mirror
 
@@ -44,6 +45,17 @@ class AlertHooks(ApiHooks):
             for name, stored in self._channels.items():
                 if any(not rule.jobs and rule_matches(rule, job) for rule in stored.value.channel.rules):
                     yield name
+
+    def rename_notices(self, scope: CallerScope, old: Job, new: Job) -> Iterable[str]:
+        channels = {name: stored.value.channel for name, stored in self._channels.items()}
+        before, after = (set(job_recipients(job, channels)) for job in (old, new))
+        for name in sorted(before ^ after):
+            channel = f"channel {name!r}" if scope.sees_channel(name) else "another team's channel"
+            yield f"{channel} is {'now' if name in after else 'no longer'} notified about it, by the channels' rules"
+        for id, silence in sorted(self._mirror.table(SILENCES).items()):
+            covered, covers = (matches_any_pattern(job.name, silence.value.jobs) for job in (old, new))
+            if covers != covered and old.name not in silence.value.jobs:
+                yield f"silence {id} {'now' if covers else 'no longer'} covers it"
 
     def has_mail_server(self, settings: Settings) -> bool:
         return find_mail_server_channel(self._channels, settings) != ""

@@ -35,6 +35,8 @@ class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=T
     """The channel (or `owner`) that could not be notified, if this entry goes to a default channel as a fallback."""
     undelivered: str = ""
     """The reason why the channel `instead_of` could not be notified."""
+    opened_as: str = ""
+    """The name that the job had when its incident was opened, if it has been renamed since."""
 
     @property
     def ended(self) -> TimeNs:
@@ -53,7 +55,7 @@ class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=T
     @property
     def key(self) -> str:
         """An identifier such as `job backup` or `fault disk/n1`. It also names the incident at a paging service."""
-        return f"{'fault' if self.outage.problem is OutageKind.FAULT else 'job'} {self.name}"
+        return f"{'fault' if self.outage.problem is OutageKind.FAULT else 'job'} {self.opened_as or self.name}"
 
 
 class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

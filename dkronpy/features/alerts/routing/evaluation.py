@@ -48,9 +48,11 @@ class JobEvaluation:
         self.watched = False
         """Whether the job's next failure needs another evaluation, for its own sake or for its dependents."""
         self._log: dict[RecipientKey, NotifiedRecipient] = {}
+        self._opened_as = ""
 
     def run(self) -> None:
         known = self._load_log()
+        self._opened_as = known.opened_as if known.heard else ""
         self._log = {entry.receiver: entry for entry in known.heard if self._is_entry_valid(entry.receiver)}
         for entry in self._unplanned_entries():
             old = self._log.get(entry.receiver)
@@ -61,7 +63,7 @@ class JobEvaluation:
         else:
             self._evaluate_outage(self.state.outage)
         trend = self._notify_trend(known.trend)
-        new = NotificationLog(tuple(self._log.values()), trend)
+        new = NotificationLog(tuple(self._log.values()), trend, self._opened_as)
         stored_log = self.state.told
         # An unchanged log is also written if it was never stored, or was stored by a batch that did not complete.
         is_stale = len(new.heard) > 0 if stored_log is None else stored_log.round > self._pending.last_batch_id
@@ -320,7 +322,13 @@ class JobEvaluation:
 
     def _make_subject(self, outage: Outage, flapping: Flapping | None = None) -> NotificationSubject:
         return NotificationSubject(
-            self._job.name, outage, urgent=self._urgent, owner=self._job.owner, flapping=flapping, team=self._team
+            self._job.name,
+            outage,
+            urgent=self._urgent,
+            owner=self._job.owner,
+            flapping=flapping,
+            team=self._team,
+            opened_as=self._opened_as,
         )
 
     def _recipients(self) -> list[RecipientKey]:

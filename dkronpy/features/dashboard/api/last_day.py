@@ -61,7 +61,8 @@ class LastDayCounter(ContextUser):
         self._visibility = visibility
         self._load_task: asyncio.Task[None] | None = None
         self._reset()
-        self._unsubscribe = self._mirror.subscribe(self._on_change, self._mirror.keys.job, self._mirror.keys.run)
+        keys = self._mirror.keys
+        self._unsubscribe = self._mirror.subscribe(self._on_change, keys.job, keys.run, keys.rename)
 
     def _reset(self) -> None:
         """Forget all results, so that the results up to now are read from the history again."""
@@ -147,6 +148,8 @@ class LastDayCounter(ContextUser):
         for change in changes:
             if change.kind == "jobs":
                 self._job_changed(change)
+            elif change.kind == "renames":
+                self._reset()
             elif change.new is not None and (self._visibility is None or self._visibility.sees(change.name)):
                 self._run_changed(change.old, change.new)
 

@@ -50,6 +50,9 @@ class MigrationWriteHooks(writing.WriteHooks):
             return
         if old.awaits_cutover and migration.switch is not None:
             raise _cutover_in_progress_error(old)
+        if new is not None and new.name != old.name:
+            fix = f"run dkron compare --forget {old.name} first"
+            raise writing.WrongSchedulerError("name", f"job {old.name!r} is still tied to its old scheduler: {fix}")
         if new is not None and new.shadow != old.shadow:
             if old.shadow:
                 text = f"the old scheduler still runs job {old.name!r}: dkron cut-over {old.name} stops it there"

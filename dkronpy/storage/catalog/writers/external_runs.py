@@ -248,8 +248,8 @@ class PingWriter(Writer):
 
     def _on_changes(self, changes: Sequence[RecordChange]) -> None:
         for change in changes:
-            if change.old is not None:
-                self._jobs.pop(change.old.key, None)
+            if change.old is not None and self._jobs.get(change.old.key) == change.name:  # A rename moves the key.
+                del self._jobs[change.old.key]
             if change.new is not None:
                 self._jobs[change.new.key] = change.name
 

@@ -17,6 +17,7 @@ from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.counters import restore_counters
+from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.cascade import plan_cascade
@@ -103,6 +104,8 @@ class JobRecordWriter(Writer):
             old = None if current is None else current.value
             now = self._now()
             job = _inherit_set(make(old), old)
+            if old is None:
+                self._check_not_renaming(name, *RenameStage)
             guards = [guard_unchanged(keys.job(name), current)]
             if old is not None:
                 if is_owned_by_directory(old, job.source, take):
@@ -160,6 +163,7 @@ class JobRecordWriter(Writer):
             return JobWriteResult(current, old is None, group)
 
     def _check_edit(self, old: Job, new: Job | None) -> None:
+        self._check_not_renaming(old.name, RenameStage.RECORDS)
         for hooks in self._hooks:
             hooks.check_edit(self._mirror, old, new)
 

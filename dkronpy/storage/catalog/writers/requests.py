@@ -282,10 +282,11 @@ class LinkWriter(Writer):
         while True:
             id, stored = self._validate_token(job, token, check_owner)
             link = stored.value
-            key = self._keys.link(job, id)
+            name = self.find_job(job, token)
+            key = self._keys.link(name, id)
             used = msgspec.structs.replace(link, used=self._now(), uses=link.uses + 1)
             group = await self._requests.trigger(
-                job,
+                name,
                 functools.partial(_build_trigger, id, link),
                 guards=[guard_unchanged(key, stored)],
                 extra_operations=[Put(key, encode(used))],
@@ -294,15 +295,21 @@ class LinkWriter(Writer):
             if group is not None:
                 return group
 
+    def find_job(self, job: str, token: str) -> str:
+        """Return the present name of a link's job. Its URL and signature keep the name `job` through renames."""
+        id = token.partition(".")[0]
+        return next((one.new for one in self._mirror.past_renames if id in self._mirror.links.get(one.new, ())), job)
+
     def _validate_token(self, job: str, token: str, check_owner: OwnerAccessCheck) -> tuple[str, Versioned[Link]]:
         id, _, signed = token.partition(".")
-        link = self.list_for_job(job).get(id)
+        name = self.find_job(job, token)
+        link = self.list_for_job(name).get(id)
         secret = self._mirror.link_secret
         if link is None or secret is None or not has_valid_signature(secret.value, job, id, link.value, signed):
             raise LinkNotFoundError
         if (fault := link.value.unusable_reason(self._now())) is not None:
             raise LinkExpiredError("", fault)
-        if check_owner(job, link.value):  # users of a link don't learn who its owner is
+        if check_owner(name, link.value):  # users of a link don't learn who its owner is
             fix = "ask an administrator to take it over"
             raise LinkExpiredError("", f"the link has ended with its owner's access: {fix}")
         return id, link

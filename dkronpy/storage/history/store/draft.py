@@ -54,7 +54,7 @@ class CommitDraft:
         elif old:
             self._add_operation(Delete(self._keys.record(old.key)))
             if old.state.may_have_run:
-                self._add_operation(Delete(self._keys.output(old.key)))
+                self.delete_output(old.key)
         if old:
             self.totals[old.state] = self.totals.get(old.state, 0) - 1
             if new:
@@ -89,6 +89,9 @@ class CommitDraft:
             self._require_absent(name)
         self._add_operation(Put(name, encode_output(segments)))
         self.outputs[key] = segments
+
+    def delete_output(self, key: ExecutionKey) -> None:
+        self._add_operation(Delete(self._keys.output(key)))
 
     def set_merge_limit(self, job: str, group: int) -> None:
         """Set the run id up to which the job's skipped and missed runs are merged. The value -1 deletes that limit."""

@@ -254,6 +254,9 @@ class StoreHistory(History):
             await delete_statistics(self._store, self._keys.statistics_prefix, job, until)
         return await self._enqueue(lambda writer: delete(writer, job, until))
 
+    async def move(self, keys: Sequence[ExecutionKey], job: str) -> None:
+        await self._enqueue(lambda writer: writer.move(keys, job))
+
     async def rewrite(self, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
         await self._enqueue(lambda writer: rewrite(writer, job, records))
 

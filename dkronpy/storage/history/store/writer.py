@@ -11,6 +11,8 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.storage.history.output import REPLACEMENT_SHIFT_BYTES, OutputSegments, end_offset, with_chunk
@@ -114,6 +116,25 @@ class StoreHistoryWriter:
         step = CommitDraft(self._keys)
         step.put_output(key, [(REPLACEMENT_SHIFT_BYTES + size, text)], must_be_new=False)
         await self._add(step)
+        await self.flush()
+
+    async def move(self, keys: Sequence[ExecutionKey], job: str) -> None:
+        """Implement `History.move`."""
+        outputs = await self._store.get_all([self._keys.output(key) for key in keys])
+        records = await self._read_records([*keys, *((job, *key[1:]) for key in keys)])
+        for key, output in zip(keys, outputs, strict=True):
+            step = CommitDraft(self._keys)
+            if output is not None:
+                chunks = [OutputChunk(job, *key[1:], *segment) for segment in decode_output(output.value)]
+                await self._write_output(chunks, read_first=True)
+                step.delete_output(key)
+                self._outputs.pop(key, None)
+            if key in records:
+                step.change(records[key], None)
+                if (job, *key[1:]) not in records:
+                    step.change(None, replace(records[key], job=job))
+                step.days.clear()
+            await self._add(step)
         await self.flush()
 
     async def change(self, steps: Iterable[AtomicChanges]) -> None:

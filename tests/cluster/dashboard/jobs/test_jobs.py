@@ -186,6 +186,21 @@ def test_what_runs_of_another_system_say(dashboard: Dashboard) -> None:
     assert begin <= failed < end
 
 
+def test_rename_a_job(dashboard: Dashboard) -> None:
+    browser = dashboard.browser
+    dashboard.job("misnamed", schedule="H H 1 1 *")
+    dashboard.open("/jobs/misnamed")
+    browser.click("summary", "More")
+    browser.click("button", "Rename")
+    browser.fill("#new-name", "well-named")
+    assert browser.violations() == []
+    browser.click("dialog button", "Rename")
+    browser.find("dialog", "hash_id: misnamed")
+    browser.click("dialog button", "Open the job")
+    browser.find("h1", "well-named")
+    browser.refused(404)
+
+
 def test_bring_back_an_earlier_version(dashboard: Dashboard) -> None:
     browser, server = dashboard.browser, dashboard.server
     dashboard.job("earlier", "echo one", schedule="@every 1h")

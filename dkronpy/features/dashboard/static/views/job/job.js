@@ -25,6 +25,7 @@ import { Compared } from './compared.js';
 const JobChanges = lazy(() => import('./changes.js'), 'JobChanges');
 const JobDefinition = lazy(() => import('./definition.js'), 'JobDefinition');
 const JobExplain = lazy(() => import('./explain.js'), 'JobExplain');
+const RenameDialog = lazy(() => import('./rename.js'), 'RenameDialog');
 const JobRuns = lazy(() => import('./runs.js'), 'JobRuns');
 
 const TABS = [
@@ -41,6 +42,12 @@ const HEARD = ['job', 'execution', 'trigger', 'backfill', 'channel', 'notificati
 const TRIAL_MARK = '~try-';
 
 export function Job({ name }) {
+  // The dialog outlasts the rest of the page, which goes when the old name does.
+  return html`<${JobPage} name=${name} />
+    ${route.value.query.dialog === 'rename' && html`<${RenameDialog} job=${name} onClose=${() => setQuery({ dialog: '' })} />`}`;
+}
+
+function JobPage({ name }) {
   const { data: job, error, reload, change } = useLoad((signal) => get(jobPath(name), {}, { signal }), [name]);
   const allows = useAccess(name);
   const [beat, setBeat] = useState(0); // counts events of the job, to reload its parts
@@ -123,6 +130,7 @@ function Actions({ job, allows, changed }) {
     ${may('edit') && html`<${Menu} label="More">
       ${allows('edit') && html`<button type="button" onClick=${() => turn(job)}><${Icon} name="power" />${job.disabled ? 'Enable' : 'Disable'}</button>`}
       <a href=${href(['new'], { from: job.name })}><${Icon} name="copy" />Clone</a>
+      ${allows('edit') && html`<button type="button" onClick=${() => setQuery({ dialog: 'rename' })}><${Icon} name="pencil" />Rename…</button>`}
       ${allows('edit') && html`<button type="button" class="tone-bad" onClick=${remove}><${Icon} name="trash" />Delete…</button>`}
     <//>`}
     ${asking && runnable && html`<${RunDialog} job=${job} onClose=${() => openDialog(false)} onDone=${changed} />`}`;

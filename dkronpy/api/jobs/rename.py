@@ -1,0 +1,105 @@
+"""POST /v1/jobs/{job}/rename: checks a rename, and waits until the leader has carried it out."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Annotated, Final
+
+import msgspec
+from aiohttp.web import Request
+
+from dkronpy.api.base.access import author_of, raise_refusals
+from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.parameters import InBody, JobName
+from dkronpy.api.base.responses import HttpError, no_job, retry_later
+from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.job import Job
+from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
+from dkronpy.core.planner.state.rename import Rename, RenameStage
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import Name
+from dkronpy.util.plain_text import join_names
+
+WAIT_SECONDS: Final = 10.0
+"""How long a request waits for a deleted job to free the name, and then for the leader."""
+
+
+class RenameSpec(Document, frozen=True):
+    name: Name
+    """The job's new name."""
+
+
+class RenamedSchema(msgspec.Struct, frozen=True):
+    """A job that has been renamed."""
+
+    name: str
+    previous_name: str
+    notices: list[str]
+    """What the new name changes, and what has to be adapted to it."""
+
+
+class RenameRoutes(ContextResource, tag="jobs"):
+    @route("POST /v1/jobs/{job}/rename", Permission.EDIT, errors=[409, 503, 507])
+    async def rename_job(
+        self, request: Request, name: JobName, body: Annotated[RenameSpec, InBody(required=True, strict=True)]
+    ) -> RenamedSchema:
+        """Rename a job, with its history, dependents and silences. Its runs in flight continue.
+
+        Your roles must allow you to write the job under both names, and to edit its dependents."""
+        return RenamedSchema(body.name, name, await rename_job(self._context, request, name, body.name))
+
+
+def check_rename(context: ApiContext, request: Request, old: str, new: str) -> list[str]:
+    """Return the notices about a rename, or raise HttpError or JobError if it is impossible. The limits of roles are
+    not checked for a caller who may only read."""
+    services = context.services
+    visibility = context.visibility(request)
+    if old not in visibility.jobs:
+        raise no_job(old)
+    job = visibility.jobs[old].value
+    rename = Rename(old, new, job.created)
+    if visibility.access.allows(Permission.EDIT):
+        raise_refusals(context.scope_of(visibility).refusals(job, rename.job(job)))
+        if not all(visibility.allows(Permission.EDIT, name) for name in services.mirror.dependents.get(old, ())):
+            raise_refusals([("name", f"{old!r} is the parent of jobs that you may not edit: ask an administrator")])
+    servers = (one for one in services.cluster.members() if one.is_server and one.status in EXPECTED_STATUSES)
+    if outdated := [server.name for server in servers if server.predates_scripts]:
+        raise HttpError(409, f"servers up to release 0.3.0 can't rename jobs: upgrade {join_names(outdated)} first")
+    services.catalog.renames.check(rename)
+    return list(_find_notices(context, request, job, rename.job(job)))
+
+
+async def rename_job(context: ApiContext, request: Request, old: str, new: str) -> list[str]:
+    """Rename a job and return the notices. Raises what `check_rename` raises, and StoreError."""
+    mirror = context.services.mirror
+    renames = context.services.catalog.renames
+    if new not in mirror.jobs:
+        with suppress(TimeoutError):  # The check says what the request has waited for.
+            await asyncio.wait_for(mirror.wait_until_absent(mirror.keys.state, new), WAIT_SECONDS)
+    notices = check_rename(context, request, old, new)
+    id = await renames.request(Rename(old, new, mirror.jobs[old].value.created), by=author_of(request))
+    try:
+        await asyncio.wait_for(renames.wait_until_ended(id), WAIT_SECONDS)
+    except TimeoutError:
+        if mirror.renames[id].value.stage in (RenameStage.REQUESTED, RenameStage.RECORDS):
+            raise retry_later(f"the request is stored, and {old!r} is renamed as soon as a leader is ready") from None
+        notices.append("its older runs are still moving to the new name")
+    if refusal := mirror.renames[id].value.refusal:
+        raise HttpError(409, refusal)
+    return notices
+
+
+def _find_notices(context: ApiContext, request: Request, old: Job, new: Job) -> Iterator[str]:
+    if new.hash_id and not old.hash_id:
+        yield f"its times derive from its name, so it gets hash_id: {old.name}; without that they would move"
+    if old.is_external:
+        yield f"hosts that report its runs by name, as dkron record does, must use {new.name}; its ping URL stays"
+    for name, role in sorted(context.services.mirror.roles.items()):
+        if (covers := role.value.covers(new.name, new)) != role.value.covers(old.name, old):
+            subject = f"role {name!r}" if context.visibility(request).unlimited else "another role"
+            yield f"{subject} {'now' if covers else 'no longer'} covers it"
+    for hooks in context.hooks:
+        yield from hooks.rename_notices(context.scope(request), old, new)
