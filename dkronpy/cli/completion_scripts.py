@@ -199,7 +199,8 @@ def _format_path(syntax: CommandSyntax) -> str:
 
 def _list_options_with_values(commands: Iterable[CommandSyntax]) -> list[str]:
     options = (option for syntax in commands for option in syntax.options if option.takes_value)
-    return sorted({name for option in options for name in option.names})
+    # -f is mostly --follow. Its value in `dkron apply` is a file, which may count as one of the arguments.
+    return sorted({name for option in options for name in option.names} - {"-f"})
 
 
 def _render_bash_values(values: CompletionValues) -> str:
