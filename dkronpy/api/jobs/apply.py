@@ -27,6 +27,7 @@ from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.api.jobs import apply_plan, validation
 from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
 from dkronpy.api.jobs.placement import Placements, PlacementSchema, refusal_warnings
+from dkronpy.api.jobs.rename import check_rename, rename_job
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
@@ -149,7 +150,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         for batch in batches:
             writes = _choose_writes(batch, problems)
             if not body.dry_run:
-                await self._write(request, writes)
+                await asyncio.gather(*(self._write(request, plan) for plan in writes))
             problems |= {plan.action: plan.problem for plan in batch if plan.problem}
             rows = [encode(self._describe(plan, exclusions, placements)) for plan in batch]
             await response.write(separator + b",".join(rows))
@@ -197,7 +198,9 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             batches += reversed(validation.order_in_batches({name: plan.job for name, plan in removals.items()}, None))
         if body.strict:
             apply_plan.require_no_warnings(plans, removals)
-        return [[plans.get(name) or removals[name] for name in names] for names in batches]
+        return [
+            part for names in batches for part in _split_batch([plans.get(name) or removals[name] for name in names])
+        ]
 
     def _check_allowed(self, request: Request, scope: CallerScope, plan: JobPlan, *, audited: bool) -> None:
         """Refuse what the caller can't do. The limits of roles are not checked for a caller who may only read."""
@@ -208,19 +211,29 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             # Refusals in dry runs are audited, too, because commands begin with a dry run and stop if it fails.
             if audited:
                 self._auditor.record(author_of(request), AuditAction.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
+        elif plan.action == "renamed":
+            with _noting_errors(plan):
+                plan.notes = check_rename(self._context, request, plan.former_name, name)
 
-    async def _write(self, request: Request, plans: Sequence[JobPlan]) -> None:
-        await asyncio.gather(*(self._commit(request, plan) for plan in plans if not plan.problem))
-
-    async def _commit(self, request: Request, plan: JobPlan) -> None:
-        author = author_of(request)
-        expect = 0 if plan.stored is None else plan.stored.revision
+    async def _write(self, request: Request, plan: JobPlan) -> None:
+        job = plan.job
         with _noting_errors(plan):
+            if plan.former_name:
+                plan.notes = await rename_job(self._context, request, plan.former_name, job.name)
+            expect = 0
+            if plan.stored is not None:
+                # A rename rewrites the job and its dependents, but only an edit changes `since`.
+                current = self._mirror.jobs.get(job.name)
+                if current is None or current.value.since != plan.stored.value.since:
+                    current = plan.stored
+                expect = current.revision
+                if job.pruned:
+                    job = replace(current.value, disabled=True, pruned=True)
             if plan.action == "deleted":
                 sees = self._visibility_of(request).sees
-                await self._catalog.jobs.delete(plan.job.name, by=author, expect=expect, can_see=sees)
+                await self._catalog.jobs.delete(job.name, by=author_of(request), expect=expect, can_see=sees)
             else:
-                await self._catalog.jobs.put(plan.job, by=author, expect=expect)
+                await self._catalog.jobs.put(job, by=author_of(request), expect=expect)
 
     def _describe(self, plan: JobPlan, exclusions: Exclusions | None, placements: Placements) -> AppliedSchema:
         """Return the result for a job. With `exclusions`, include the next fires if its schedule changes."""
@@ -249,6 +262,13 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         return AppliedSchema(
             "job", name, plan.action, changes, fires, problem, plan.warnings or UNSET, placement, notes
         )
+
+
+def _split_batch(batch: Sequence[JobPlan]) -> list[list[JobPlan]]:
+    """Give each rename a batch of its own, because the leader carries them out one at a time."""
+    renames = [[plan] for plan in batch if plan.former_name]
+    rest = [plan for plan in batch if not plan.former_name]
+    return [*renames, rest] if rest else renames
 
 
 def _choose_writes(batch: Sequence[JobPlan], problems: Mapping[ApplyAction, str]) -> list[JobPlan]:
@@ -293,6 +313,7 @@ async def validate_jobs(
     def check(data: object, old: Job | None) -> Job:
         return visibility.mark_private_parents(validate(data, old=old))
 
+    renames = apply_plan.RequestedRenames(documents, context.services.mirror, visibility)
     node_warnings = refusal_warnings(context.services)
     checked: dict[str, JobPlan] = {}
     indexes: dict[str, int] = {}
@@ -303,10 +324,11 @@ async def validate_jobs(
             errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{indexes[name]}: keep one"))
             continue
         indexes[name] = index
-        stored = visibility.jobs.get(name)
+        stored = renames.stored(name)
         try:
             job, warnings = check_job(data, None if stored is None else stored.value, check)
             plan = checked[name] = JobPlan(job, stored, warnings)
+            renames.add_to(plan)
             for warning in node_warnings(job):
                 plan.warn(*warning)
         except SpecError as error:

@@ -15,9 +15,11 @@ from dkronpy.api.base.responses import FieldErrorSchema
 from dkronpy.api.jobs.validation import MAX_ERRORS, name_in
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.requests import ApplyRequest
+from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.fields import SpecError, check_name
 from dkronpy.core.values.scalars import scalar_text
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.writers.renames import was_renamed
 from dkronpy.util.plain_text import join_names
 
 ApplyAction = Literal[
@@ -77,10 +79,10 @@ def warn_about_sets(plan: JobPlan, others: Mapping[str, Versioned[Job]]) -> None
     for parent in job.parents:
         if parent in others and others[parent].value.pruned and not job.disabled:
             problem = f"{parent} is pruned, so it no longer starts this job"
-            plan.warn(parents_field(job), f"{problem}: bring its file back, or name another parent")
+            plan.warn(_parents_field(job), f"{problem}: bring its file back, or name another parent")
 
 
-def parents_field(job: Job) -> str:
+def _parents_field(job: Job) -> str:
     return "parent_job" if job.parent_job else "depends_on"
 
 
@@ -108,6 +110,48 @@ def find_former_names(documents: Sequence[object]) -> dict[str, str]:
     if errors:
         raise SpecError(errors[:MAX_ERRORS])
     return {name: former for former, name in new_names.items()}
+
+
+class RequestedRenames:
+    """The renames that a request asks for. One is pending while the job exists under its old name only."""
+
+    def __init__(self, documents: Sequence[object], mirror: Mirror, visibility: Visibility) -> None:
+        self._mirror = mirror
+        self._jobs = jobs = visibility.jobs
+        self._former = find_former_names(documents)
+        self._requested = {name_in(data) for data in documents if self._former}
+        self._pending = {old: new for new, old in self._former.items() if old in jobs and new not in jobs}
+
+    def stored(self, name: str) -> Versioned[Job] | None:
+        """Return the stored job that will have this name, as it will be after the renames."""
+        former = self._former.get(name, "")
+        stored = self._jobs.get(former if former in self._pending else name)
+        return stored and Versioned(after_renames(stored.value, self._pending), stored.revision)
+
+    def add_to(self, plan: JobPlan) -> None:
+        """Raises SpecError if the request still uses a name that it gives up."""
+        job = plan.job
+        for parent in job.parents:
+            if parent in self._pending:
+                raise SpecError([(_parents_field(job), f"{parent} is being renamed: write {self._pending[parent]}")])
+        if plan.stored is None or (former := self._former.get(job.name)) is None:
+            return
+        # A rename sets `hash_id` if the job's times would move otherwise.
+        plan.job = replace(job, hash_id=job.hash_id or plan.stored.value.hash_id)
+        if former in self._pending:
+            if former in self._requested:
+                fix = "remove it, and use that name again only after the rename"
+                raise SpecError([("renamed_from", f"the job {former} is still defined here: {fix}")])
+            plan.former_name = former
+        elif former in self._jobs and not (former in self._requested or was_renamed(self._mirror, former, job.name)):
+            plan.warn("renamed_from", f"{former} is not renamed, because {job.name} exists, too: delete one of them")
+
+
+def after_renames(job: Job, new_names: Mapping[str, str]) -> Job:
+    for name in (job.name, *job.parents):
+        if name in new_names:
+            job = Rename(name, new_names[name]).job(job)
+    return job
 
 
 async def warn_about_lookalikes(plans: Mapping[str, JobPlan], others: Mapping[str, Versioned[Job]]) -> None:

@@ -142,3 +142,34 @@ async def test_a_new_job_that_looks_renamed(api: TestClient) -> None:
     assert await refusal(api, "jobs.0.name", new, applied_set=None, prune=False) == Mentions("renamed_from: b")
     assert await refusal(api, "jobs.1.name", A, new | {"schedule": "@daily"}) == Mentions("renamed_from: b")
     assert await sync(api, A, B, new) == {"new": "created"}
+
+
+RENAMED = A | {"name": "new", "renamed_from": "a"}
+
+
+async def test_a_parent_is_renamed_while_its_dependents_change(api: TestClient) -> None:
+    hashed = {"schedule": "H H * * *"}
+    await sync(api, A | hashed, *(child | {"parent_job": "a"} for child in (B, C, D)))
+    jobs = [
+        RENAMED | hashed | {"retries": 1},
+        B | {"parent_job": "new", "name": "b2", "renamed_from": "b"},
+        C | {"parent_job": "new", "retries": 2},
+    ]
+    async with api.post("/v1/whatif", json={"jobs": jobs}) as response:
+        assert (await response.json())["jobs"] == []
+    actions = {"new": "renamed", "b2": "renamed", "c": "changed", "d": "pruned"}
+    assert await sync(api, *jobs, dry_run=True) == await sync(api, *jobs) == actions
+    after = await stored(api)
+    assert after.keys() == actions.keys()
+    assert [after["new"][key] for key in ("retries", "hash_id", "dependent_jobs")] == [1, "a", ["b2", "c", "d"]]
+    assert await sync(api, *jobs) == {}
+    assert await sync(api, *jobs, A) == {"a": "created"}
+
+
+async def test_mistakes_in_renames(api: TestClient) -> None:
+    await sync(api, A, B)
+    assert await refusal(api, "jobs.0.renamed_from", RENAMED, A) == Mentions("still defined")
+    assert await refusal(api, "jobs.1.parent_job", RENAMED, B | {"parent_job": "a"}) == Mentions("write new")
+    assert await refusal(api, "jobs.1.renamed_from", RENAMED, RENAMED | {"name": "x"}) == Mentions("new … too")
+    assert await refusal(api, "jobs.0.renamed_from", B | {"renamed_from": "a"}) == Mentions("b exists")
+    assert await refusal(api, "jobs.0.renamed_from", B | {"renamed_from": ["a"]}) == Mentions("name")

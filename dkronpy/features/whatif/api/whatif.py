@@ -20,6 +20,7 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
 from dkronpy.api.base.time_slicer import TimeSlicer
 from dkronpy.api.jobs.apply import BULK_SCHEMAS, preview_exclusions, read_bulk_json, validate_jobs
+from dkronpy.api.jobs.apply_plan import after_renames
 from dkronpy.api.jobs.validation import MAX_ERRORS
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import Member
@@ -219,7 +220,10 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         visibility = self._visibility_of(request)
         calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
         checked, _ = await validate_jobs(context, visibility, spec.jobs, calendars)
-        before = Scenario({name: stored.value for name, stored in visibility.jobs.items()}, context.exclusions)
+        current = [stored.value for stored in visibility.jobs.values()]
+        if new_names := {plan.former_name: name for name, plan in checked.items() if plan.former_name}:
+            current = [after_renames(job, new_names) for job in current]  # A new name alone changes no run.
+        before = Scenario({job.name: job for job in current}, context.exclusions)
         errors = [
             *_deletion_errors("job", spec.deleted_jobs, before.jobs, checked),
             *_deletion_errors("calendar", spec.deleted_calendars, context.calendars, spec.calendars),
