@@ -6,6 +6,9 @@ import shlex
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
+from dkronpy.cluster.rpc.join_token import JoinError, JoinToken, redeem_join_token
 from tests.support import forked
 from tests.support.processes import HOST, Agent
 from tests.support.waiting import until
@@ -28,3 +31,17 @@ def test_a_second_node_joins(agent: Agent, make_agent: Callable[..., Agent]) -> 
     dkron("cluster", "untagged", "one")
     assert agent.get("/v1/overview")["alarms"] == []
     assert agent.get("/v1/jobs/backup")["tags"] == {"dkron_server": "true:1"}
+
+
+def test_roles_without_a_key_are_a_warning(agent: Agent) -> None:
+    assert "has no key" not in str(agent.get("/health"))
+    agent.call("PUT", "/v1/roles/team", {"level": "viewer"})
+    status = forked.run(["dkronpy", "status", "--api", f"http://{HOST}:{agent.port}"], {})
+    assert status.returncode == 0
+    assert "has no key, so any user of this machine" in status.stdout
+    until(lambda: "has no key" in agent.logged(), 30, "the log warns")
+
+
+def test_a_server_without_a_key_accepts_no_join_token(agent: Agent) -> None:
+    with pytest.raises(JoinError, match="does not know the token"):
+        redeem_join_token(JoinToken("join-server-0", b"", [f"{HOST}:{agent.rpc_port}"]), "new")

@@ -95,6 +95,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("unacknowledge", "DELETE", "/v1/jobs/a/acknowledgement", None, ("deleted", "silence", "a")),
     ("putSecret", "PUT", "/v1/secrets/db", {"value": "swordfish"}, ("created", "secret", "db")),
     ("deleteSecret", "DELETE", "/v1/secrets/db", None, ("deleted", "secret", "db")),
+    ("renameJob", "POST", "/v1/jobs/far/rename", {"name": "near"}, ("renamed", "job", "near")),
     ("deleteJob", "DELETE", "/v1/jobs/b", None, ("deleted", "job", "b")),
     ("defineGroup", "PUT", "/v1/groups/db", {"max": 2}, ("created", "group", "db")),
     ("undefineGroup", "DELETE", "/v1/groups/db", None, ("deleted", "group", "db")),
