@@ -1,0 +1,62 @@
+"""What a reader sees of each page is safe to type, and has no race. Hidden `setup` comments don't count."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.docs.page import ROOT, read
+from tests.docs.test_pages import PAGES
+
+FORBIDDEN = {
+    "wait for the server in the next line": r'^(?!prometheus ).*[^&]&"?\n(?!.*(status --wait|until ))',
+    "keep secrets out of flags": r"--(encrypt|[\w-]+-password|standby-token)[ =]",
+    "don't turn protection off": r"allow-un(authenticated|encrypted)",
+    "listen on loopback": r"^(redis-server|prometheus) (?!.*127\.0\.0\.1)|^clientPort=.*\n(?!clientPortAddress)",
+    "use TLS for an API on another machine": r"DKRON_API_URL=http://(?!127\.|localhost)",
+}
+
+
+def find_risks(text: str) -> Iterator[str]:
+    text = re.sub(r"<!--.*?-->", "", text, flags=re.DOTALL)
+    blocks = [block.text.replace("\\\n", "") for block in read(text) if block.language == "sh" or block.name]
+    so_far = ""
+    for block in blocks:
+        so_far += block
+        for advice, pattern in FORBIDDEN.items():
+            if found := re.search(pattern, block, re.MULTILINE):
+                yield f"{advice}: {found[0]}"
+        for line in re.findall(r".*dkron (?:keygen|token create).*>.*", block):
+            if "umask 0" not in line and not block.startswith("umask 077"):
+                yield f"write secrets with umask 077: {line}"
+        for line in re.findall(r".*dkron agent .*", block):
+            if "--http-token-file" in line:
+                if "DKRON_ENCRYPT" not in (so_far if line.endswith("&") else text):
+                    yield f"tokens need a key: {line}"
+            elif "security.md#a-machine-with-other-users" not in text:
+                yield f"add a key and tokens, or say that the server trusts other users: {line}"
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
+def test_each_page_is_safe(page: Path) -> None:
+    assert [*find_risks(page.read_text())] == []
+
+
+@pytest.mark.parametrize(
+    ("command", "advice"),
+    [
+        ("dkron agent --server &\n<!-- setup: dkron status --wait -->", "wait for the server"),
+        ("dkron agent --server --http-token-file tokens &", "tokens need a key"),
+        ("dkron agent --server", "add a key and tokens"),
+        ("dkron agent --encrypt KEY", "out of flags"),
+        ("dkron agent --allow-unencrypted", "protection off"),
+        ("dkron keygen > key", "umask"),
+        ("redis-server --appendonly yes", "loopback"),
+        ("export DKRON_API_URL=http://n1:8080", "TLS"),
+    ],
+)
+def test_risks_are_found(command: str, advice: str) -> None:
+    assert advice in " ".join(find_risks(f"```sh\n{command}\n```"))
