@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
 from datetime import datetime
@@ -14,6 +13,7 @@ from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
 from dkronpy.cli.jobs.apply.changes import format_diff, print_changes
 from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
+from dkronpy.cli.jobs.apply.files import get_editable_fields
 from dkronpy.cli.jobs.scripts import embed_script, read_script
 from dkronpy.client import Conflict, Job, NotFound
 
@@ -104,19 +104,6 @@ def _replace_script(context: CommandContext, job: Job, etag: str, script: str) -
     except Conflict as error:
         raise CommandError(f"someone else has just changed job {job['name']}: try again") from error
     print_changes(context, [change], detailed=True)
-
-
-def get_editable_fields(job: Job) -> dict[str, Any]:
-    """Return the fields that a user has set, without counters, timestamps and defaults. Fields that only a newer server
-    knows are kept. Environment variables, which the API returns as a JSON text, become an object."""
-    from dkronpy.core.model.job import Job as Definition
-
-    defaults = Definition(name="").to_document()
-    editable = {field: value for field, value in job.items() if field in defaults or field not in Job.__annotations__}
-    config = job["executor_config"]
-    if job["executor"] == "shell" and (env := config.get("env", "")).startswith("{"):
-        editable["executor_config"] = {**config, "env": json.loads(env)}
-    return {field: value for field, value in editable.items() if value is not None and value != defaults.get(field)}
 
 
 def _parse_job(name: str, text: str) -> dict[str, Any]:

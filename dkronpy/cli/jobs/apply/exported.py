@@ -11,8 +11,8 @@ from typing import Any, cast
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.jobs.apply.check import check_new_job, load_plugins
+from dkronpy.cli.jobs.apply.files import get_editable_fields
 from dkronpy.cli.jobs.apply.kinds import HANDLERS_BY_KIND, SETTINGS_NAME, Json, get_defaults
-from dkronpy.cli.jobs.edit import get_editable_fields
 from dkronpy.client import Client, Refused
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL

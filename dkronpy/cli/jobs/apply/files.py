@@ -1,7 +1,8 @@
-"""Reads the files of `dkron apply`, and tells jobs from other documents."""
+"""Reads the files of `dkron apply`, tells jobs from other documents, and knows which fields belong in a file."""
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections.abc import Sequence
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from dkronpy.cli.base.context import CommandContext, UsageError, as_usage_error
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.jobs.scripts import embed_script, find_local_file
+from dkronpy.client import Job
 
 if TYPE_CHECKING:
     from dkronpy.cli.jobs.apply.kinds import PlannedChange
@@ -143,3 +145,16 @@ def locate_problem(field: str, message: str, jobs: Sequence[FileDocument]) -> st
 
 def locate_warnings(plans: Sequence[PlannedChange]) -> list[str]:
     return [f"{plan.location}: {each['field']}: {each['message']}" for plan in plans for each in plan.warnings]
+
+
+def get_editable_fields(job: Job) -> dict[str, Any]:
+    """Return the fields that a user has set, without counters, timestamps and defaults. Fields that only a newer server
+    knows are kept. Environment variables, which the API returns as a JSON text, become an object."""
+    from dkronpy.core.model.job import Job as Definition
+
+    defaults = Definition(name="").to_document()
+    editable = {field: value for field, value in job.items() if field in defaults or field not in Job.__annotations__}
+    config = job["executor_config"]
+    if job["executor"] == "shell" and (env := config.get("env", "")).startswith("{"):
+        editable["executor_config"] = {**config, "env": json.loads(env)}
+    return {field: value for field, value in editable.items() if value is not None and value != defaults.get(field)}
