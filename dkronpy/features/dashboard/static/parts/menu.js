@@ -9,7 +9,7 @@ export function Menu({ label, children }) {
     element.current.open = false;
   };
   useEffect(() => {
-    const elsewhere = (event) => element.current.contains(event.target) || close();
+    const elsewhere = (event) => !element.current || element.current.contains(event.target) || close();
     document.addEventListener('click', elsewhere);
     return () => document.removeEventListener('click', elsewhere);
   }, []);
