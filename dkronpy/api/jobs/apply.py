@@ -135,9 +135,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         200: What happened to each job. The server sends it while it writes the jobs."""
         if not (body.dry_run or caller(request).access.allows(Permission.EDIT)):
             raise forbidden(Permission.EDIT)
-        if body.applied_set and (
-            names := validation.find_outdated_servers(self._cluster.members(), RELEASES_UP_TO_0_3)
-        ):
+        names = validation.find_outdated_servers(self._cluster.members(), RELEASES_UP_TO_0_3)
+        if body.applied_set and names:
             raise invalid("applied_set", f"servers of an earlier release don't know sets: upgrade {', '.join(names)}")
         placements = Placements(self._services, self._context.scope(request).members)
         batches = await self._plan(request, body, placements, preview=body.dry_run and preview)

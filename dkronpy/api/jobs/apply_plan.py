@@ -55,7 +55,7 @@ class JobPlan:
 
 def strict_message(field: str, message: str) -> str:
     """Return a warning with the way to turn it off, unless it names its own."""
-    return message if "intended: [" in message else f"{message}. If you mean it, write intended: [{field}]"
+    return message if "intended: [" in message else f"{message}. To keep it as it is, write intended: [{field}]"
 
 
 def require_no_warnings(plans: Mapping[str, JobPlan], removals: Mapping[str, JobPlan]) -> None:
@@ -164,7 +164,7 @@ async def warn_about_lookalikes(plans: Mapping[str, JobPlan], others: Mapping[st
     names = {key: job.name async for job in cooperatively(similar) if not job.disabled for key in _identities(job)}
     async for plan in cooperatively(created if names else ()):
         if name := next((names[key] for key in _identities(plan.job) if key in names), None):
-            plan.warn("name", f"the job does the same as {name}. If it replaces that job, write renamed_from: {name}")
+            plan.warn("name", f"the job does the same as {name}. To rename that job, write renamed_from: {name}")
 
 
 def _identities(job: Job) -> Iterator[tuple[object, ...]]:

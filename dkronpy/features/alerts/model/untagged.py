@@ -32,8 +32,8 @@ class SingleNodeJobs(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 def is_untagged(job: Job) -> bool:
-    """Return whether the job runs on every node that has its executor."""
-    return not job.tags and not job.is_external
+    """Return whether the job runs on every node that has its executor, without saying that this is intended."""
+    return not (job.tags or job.is_external or "every_node" in job.intended)
 
 
 def is_single_node(nodes: Iterable[Member]) -> bool:

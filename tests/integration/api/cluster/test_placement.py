@@ -7,7 +7,9 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.features.alerts.model.untagged import SingleNodeJobs
 from tests.integration.api.conftest import job, problem
 from tests.integration.api.jobs.test_apply import applied, stored
 from tests.support.agents.api_node import ApiNode
@@ -53,6 +55,11 @@ async def test_strict_stops_at_the_warning_of_an_unchanged_job(api: TestClient) 
     async with api.post("/v1/apply", json={"jobs": [job("b", disabled=True), job("a")], "strict": True}) as response:
         assert await problem(response, 400, "jobs.1.tags") == Mentions("intended: [every_node]")
     assert (await stored(api)).keys() == {"a"}
+
+
+def test_a_job_that_is_meant_for_every_node_raises_no_alarm() -> None:
+    jobs = [Job("a", created=1), Job("b", created=1, intended=("every_node",))]
+    assert SingleNodeJobs(alone=1).find_undecided(jobs) == jobs[:1]
 
 
 async def test_a_team_learns_nothing_about_other_nodes(signed_in: SignedIn) -> None:
