@@ -31,6 +31,13 @@ _TICK_SECONDS: Final = 1.0
 _INTERVALS_UNTIL_FORGOTTEN: Final = 4
 
 
+class _CheckRequest(msgspec.Struct, frozen=True):
+    """It has no address, so that a server tries nothing but what a member advertises."""
+
+    node: str
+    has_session: bool
+
+
 class PortReport(msgspec.Struct, frozen=True):
     """The result of one check. `problem` says what is closed and what to do, and is empty if all is open."""
 
@@ -38,9 +45,9 @@ class PortReport(msgspec.Struct, frozen=True):
     blocks_runs: bool = False
 
 
-def judge_ports(
+def describe_ports(
     server: Member, node: Member, source: str, *, rpc: bool, tcp: bool, udp: bool, udp_from_node: bool
-) -> PortReport:
+) -> str:
     """Describe the server's attempts to reach the node's ports. `source` is the host that the request came from."""
     ports = {
         f"TCP port {node.tags['rpc_addr'].rpartition(':')[2]} (RPC)": rpc,
@@ -50,7 +57,7 @@ def judge_ports(
     }
     problems: list[str] = []
     if closed := [port for port, is_open in ports.items() if not is_open]:
-        problems.append(_describe_closed(server, node, " and ".join(closed)))
+        problems.append(_describe_closed(server, node, ", ".join(closed)))
         if source != node.addr and not tcp:
             problems.append(
                 f"{node.name} connects from {source}, so its --advertise-addr may be wrong. If it is behind NAT, "
@@ -58,11 +65,11 @@ def judge_ports(
             )
     if not (udp or udp_from_node):
         problems.append(_describe_closed(node, server, f"UDP port {server.port} (gossip)"))
-    return PortReport("; ".join(problems), blocks_runs=not (rpc and (tcp or udp)))
+    return "; ".join(problems)
 
 
 def _describe_closed(sender: Member, receiver: Member, ports: str) -> str:
-    return f"{sender.name} can't reach {receiver.name} at {receiver.addr}: open {ports} in that direction"
+    return f"the node {sender.name} can't reach {receiver.name} at {receiver.addr}: open {ports} in that direction"
 
 
 class PortFindings:
@@ -101,10 +108,13 @@ class PortFindings:
 class Reachability:
     """`own` has what each server has found out about this node. On a server, `others` has what it has found itself."""
 
-    def __init__(self, name: str, gossip: Gossip, nodes: Callable[[], Sequence[Member]]) -> None:
+    def __init__(
+        self, name: str, gossip: Gossip, nodes: Callable[[], Sequence[Member]], has_session: Callable[[], bool]
+    ) -> None:
         self._name = name
         self._gossip = gossip
         self._nodes = nodes
+        self._has_session = has_session
         self._pinged_at: dict[str, float] = {}
         """When each node's last ping has arrived, if that was recently."""
         self.own = PortFindings()
@@ -153,7 +163,8 @@ class Reachability:
             # The server watches for these datagrams.
             pinging = group.create_task(driver.ping_by_udp(server, PROBE_TIMEOUT_SECONDS))
             try:
-                response = await driver.ask(server, self._name.encode(), 2 * PROBE_TIMEOUT_SECONDS)
+                request = msgspec.json.encode(_CheckRequest(self._name, self._has_session()))
+                response = await driver.ask(server, request, 2 * PROBE_TIMEOUT_SECONDS)
                 self.own.record(server.name, msgspec.json.decode(response, type=PortReport))
             except msgspec.DecodeError:
                 log.debug("%s does not know this node yet", server.name)
@@ -165,13 +176,17 @@ class Reachability:
                     fix = f"also for UDP, or correct the --advertise-addr of {server.name}"
                     self.own.record(server.name, PortReport(f"{problem}, {fix}"))
 
-    async def _answer(self, name: bytes, source: str) -> bytes:
-        """A request only has a name, so that nothing is tried but the addresses that a member advertises."""
+    async def _answer(self, body: bytes, source: str) -> bytes:
         nodes = {node.name: node for node in self._nodes()}
-        node = nodes.get(name.decode(errors="replace"))
-        return b"" if node is None else msgspec.json.encode(await self._check_ports(nodes[self._name], node, source))
+        try:
+            request = msgspec.json.decode(body, type=_CheckRequest)
+            node = nodes[request.node]
+        except (msgspec.DecodeError, ValueError, RecursionError, KeyError):
+            return b""
+        report = await self._check_ports(nodes[self._name], node, source, has_session=request.has_session)
+        return msgspec.json.encode(report)
 
-    async def _check_ports(self, me: Member, node: Member, source: str) -> PortReport:
+    async def _check_ports(self, me: Member, node: Member, source: str, *, has_session: bool = False) -> PortReport:
         begun = _now()
         rpc, tcp, udp = await asyncio.gather(
             _is_open(node.tags["rpc_addr"]),
@@ -179,7 +194,9 @@ class Reachability:
             self._gossip.driver.ping_by_udp(node, PROBE_TIMEOUT_SECONDS),
         )
         is_heard = self._has_pinged(node, begun) or _is_old(node)
-        report = judge_ports(me, node, source, rpc=rpc, tcp=tcp, udp=udp, udp_from_node=is_heard)
+        problem = describe_ports(me, node, source, rpc=rpc, tcp=tcp, udp=udp, udp_from_node=is_heard)
+        # A session with the leader may be older than the firewall's rule.
+        report = PortReport(problem, blocks_runs=not ((rpc or has_session) and (tcp or udp)))
         self.others.record(node.name, report)
         return report
 
