@@ -43,6 +43,8 @@ class PortReport(msgspec.Struct, frozen=True):
 
     problem: str = ""
     blocks_runs: bool = False
+    is_answer: bool = True
+    """False if the request for the check did not get through."""
 
 
 def describe_ports(
@@ -121,7 +123,10 @@ class Reachability:
         self.others = PortFindings()
 
     def problems(self) -> list[str]:
-        return [report.problem for report in self.own.closed.values()]
+        """Return this node's problems. If only some servers can't be asked, they are to blame, and say so."""
+        closed = self.own.closed
+        reaches_some = any(self._can_ask(node) and node.is_alive and node.name not in closed for node in self._nodes())
+        return [report.problem for report in closed.values() if report.is_answer or not reaches_some]
 
     def is_checking(self) -> bool:
         """Return whether the result of a live server is still missing."""
@@ -170,11 +175,11 @@ class Reachability:
                 log.debug("%s does not know this node yet", server.name)
             except UnreachableError:
                 problem = _describe_closed(me, server, f"TCP port {server.port} (gossip)")
-                if await pinging:
-                    self.own.record(server.name, PortReport(problem))
-                elif self._has_pinged(server, begun):  # otherwise it is simply down
-                    fix = f"also for UDP, or correct the --advertise-addr of {server.name}"
-                    self.own.record(server.name, PortReport(f"{problem}, {fix}"))
+                if not await pinging:
+                    if not self._has_pinged(server, begun):
+                        return  # it is simply down
+                    problem += f", also for UDP, or correct the --advertise-addr of {server.name}"
+                self.own.record(server.name, PortReport(problem, is_answer=False))
 
     async def _answer(self, body: bytes, source: str) -> bytes:
         nodes = {node.name: node for node in self._nodes()}

@@ -172,7 +172,7 @@ class MemberSupervisor:
         if me.etcd is not None and me.etcd.full:
             return "etcd has reached its quota: if this lasts, raise --etcd-quota on all servers"
         if me.lag > MAX_HEALTHY_LAG_SECONDS:
-            return "this server's etcd stays behind the others: check its disk, and the network between the servers"
+            return "this server's etcd stays behind the others: check its disk, the network, and that etcd-port is open"
         return ""
 
     async def _step_without_quorum(self) -> str | None:

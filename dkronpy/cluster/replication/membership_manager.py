@@ -101,8 +101,9 @@ class MembershipManager:
                 return RetryLater(f"this server's etcd is still catching up: {fix}")
             if problem := await probe_connection(member.url):
                 await client.remove(member)
-                fix = "open that port between servers"
-                return MembershipDenied(f"{self._context.name} can't reach {member.url} ({problem}): {fix}")
+                reason = f"{self._context.name} can't reach {member.url} ({problem}): open that port between servers"
+                log.warning("%s can't join: %s", member.name, reason)
+                return MembershipDenied(reason)
             await client.promote(member)
         log.info("%s is a member of the store now", member.name)
         self._context.wake()

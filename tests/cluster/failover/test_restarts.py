@@ -11,6 +11,7 @@ from dataclasses import replace
 
 import pytest
 
+from dkronpy.cluster.node.local_status import read_local_nodes
 from tests.cluster.failover.conftest import TAGS
 from tests.conftest import FULL
 from tests.support.agents.cluster import Cluster, Verdict
@@ -75,6 +76,9 @@ def test_an_agent_started_first_joins_as_soon_as_the_servers_are_up(make_cluster
     (agent,), (server,) = cluster.agents, cluster.servers
     cluster.launch(agent)
     until(lambda: "can't join" in agent.logged(), 60, "the agent has tried to join once")
+    # Nodes of other tests may be listed too.
+    until(lambda: any("can't join" in str(node.issues) for node in read_local_nodes()), 60, "its status says so")
+    assert "sees no server" in agent.dkron("status", "--local", code=1)
     server.start([])
     with measured() as machine:
         begun = time.monotonic()

@@ -8,6 +8,8 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.api.app import MAINTENANCE_KEY
+from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Cursor, Sweep
 from dkronpy.core.model.runs.execution import (
@@ -383,3 +385,14 @@ async def test_a_run_long_after_a_time(node: ApiNode, api: TestClient) -> None:
     await node.finish(ran(NOW + 7000 * SECOND, ExecutionState.FAILED))
     found = await explain(api, "2026-11-18T11:07:05Z", around="1")
     assert [(fire["at"], fire["state"]) for fire in found["after"]] == [("2026-11-18T11:56:40Z", "success")]
+
+
+@pytest.mark.parametrize("status", [MemberStatus.ALIVE, MemberStatus.FAILED])
+async def test_closed_ports_are_the_reason(node: ApiNode, api: TestClient, status: MemberStatus) -> None:
+    node.cluster.others = [Member("db1", "10.0.0.9", 8946, {"node": "db1"}, status)]
+    node.app[MAINTENANCE_KEY]._services.closed_ports["db1"] = PortReport("open TCP port 6868", blocks_runs=True)
+    missed = idle(DUE, ExecutionState.MISSED, Reason.NO_TARGET, error="db1 was away", finished=DUE)
+    assert await words(node, api, missed) == Mentions("did not run … 6868")
+    assert (await explain(api))["explanation"] == Mentions("will run … db1 is unreachable")
+    await create(api, tags={"node": "db1"})
+    assert (await explain(api))["explanation"] == Mentions("will not run … 6868")

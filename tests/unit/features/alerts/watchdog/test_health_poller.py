@@ -10,12 +10,14 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 from dkronpy.cluster.node.fault_rpc import MAX_MESSAGES_PER_KIND, TIMEOUT_SECONDS
+from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.planner.placement.start_failures import FAILED_STARTS_THRESHOLD, StartFailures
 from dkronpy.features.alerts.kinds import ALARMS
 from dkronpy.features.alerts.model.notification import Alarm
+from dkronpy.features.alerts.watchdog.cluster_faults import cluster_checks
 from dkronpy.features.alerts.watchdog.health_poller import (
     POLL_INTERVAL_SECONDS,
     REQUEST_SPACING_SECONDS,
@@ -144,3 +146,14 @@ def test_failed_starts_end_with_the_full_disk_that_caused_them(tmp_path: Path) -
     world.answers["a1"] = {}
     world.ask_for(1)
     assert watchdog._node_faults() == {}
+
+
+def test_a_node_with_closed_ports_keeps_one_alarm_while_it_flaps(tmp_path: Path) -> None:
+    world = World(a1={})
+    watchdog = world.watchdog(tmp_path)
+    watchdog._host.closed_ports["a1"] = PortReport("open TCP port 6868")
+    (gone,) = (check for check in cluster_checks(watchdog._host) if check.name == "node")
+    for dead in (set(), {"a1"}):
+        world.dead = dead
+        assert "6868" in watchdog._node_faults()["unreachable/a1"].text
+        assert not gone.probe()

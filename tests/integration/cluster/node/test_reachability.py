@@ -1,0 +1,122 @@
+"""A node and its servers find closed ports, over real gossip."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import AsyncExitStack
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from dkronpy.cluster.gossip.profile import LAN
+from dkronpy.cluster.node import reachability
+from dkronpy.cluster.node.reachability import PortFindings, PortReport, Reachability, describe_ports
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.values.units import SECOND
+from tests.support.agents.serf import HOST, our_node
+from tests.support.mentions import Mentions
+from tests.support.waiting import eventually
+
+PROFILE = replace(LAN, probe_interval=SECOND // 5, probe_timeout=SECOND // 10, suspicion_mult=1000)
+
+
+@pytest.fixture
+async def start(tmp_path, monkeypatch):
+    """Return a function that adds a node to the cluster. The names of servers begin with s."""
+    for name, seconds in {"CHECK_INTERVAL_SECONDS": 0.5, "PROBE_TIMEOUT_SECONDS": 0.4, "_TICK_SECONDS": 0.02}.items():
+        monkeypatch.setattr(reachability, name, seconds)
+    monkeypatch.setattr(reachability, "_INTERVALS_UNTIL_FORGOTTEN", 1000)
+    addresses = []
+    async with AsyncExitStack() as stack:
+
+        async def start(name, version="0.4.0", has_session=False):
+            rpc = await asyncio.start_server(lambda _, writer: writer.close(), HOST, 0)
+            stack.callback(rpc.close)
+            port = rpc.sockets[0].getsockname()[1]
+            tags = {"server": str(name[0] == "s").lower(), "dkron_version": version, "rpc_addr": f"{HOST}:{port}"}
+            gossip = (await stack.enter_async_context(our_node(tmp_path, name, tags=tags, profile=PROFILE))).gossip
+            checks = Reachability(name, gossip, gossip.members, lambda: has_session)
+            if version != "0.3.0":
+                task = asyncio.create_task(checks.run())
+                stack.push_async_callback(asyncio.wait, [task])
+                stack.callback(task.cancel)
+            await gossip.join(addresses)
+            addresses.append(gossip.address)
+            return SimpleNamespace(gossip=gossip, checks=checks, rpc=rpc)
+
+        yield start
+
+
+async def wait_for(condition) -> None:
+    async def holds():
+        return bool(condition())
+
+    await eventually(holds)
+
+
+@pytest.mark.parametrize(("broken", "says"), [("_receive", "s1 can't reach a1"), ("_send", "a1 can't reach s1")])
+async def test_both_sides_learn_in_which_direction_udp_is_lost(start, monkeypatch, broken, says) -> None:
+    server = await start("s1")
+    agent = await start("a1")
+    with monkeypatch.context() as firewall:
+        firewall.setattr(agent.gossip.driver, broken, lambda *_: None)
+        await wait_for(lambda: agent.checks.problems() == [Mentions(f"{says} … open UDP")])
+        assert server.checks.others.closed["a1"] == PortReport(*agent.checks.problems())
+    await wait_for(lambda: not (agent.checks.problems() or server.checks.others.closed))
+
+
+@pytest.mark.parametrize(("version", "has_session"), [("0.4.0", False), ("0.4.0", True), ("0.3.0", False)])
+async def test_a_closed_rpc_port_blocks_runs_unless_a_session_lasts(start, version, has_session) -> None:
+    closed = (await start("s1")).checks.others.closed
+    (await start("a1", version, has_session)).rpc.close()
+    await wait_for(lambda: closed)
+    assert "RPC" in closed["a1"].problem
+    assert closed["a1"].blocks_runs is not has_session
+
+
+async def test_a_node_is_only_to_blame_if_it_can_ask_no_server(start) -> None:
+    first, second, agent = [await start(name) for name in ("s1", "s2", "a1")]
+    first.gossip.driver._server.close()
+    await wait_for(lambda: list(agent.checks.own.closed) == ["s1"] and first.checks.problems())
+    assert agent.checks.problems() == []
+    second.gossip.driver._server.close()
+    await wait_for(lambda: len(agent.checks.problems()) == 2)
+
+
+async def test_an_old_server_is_not_awaited(start) -> None:
+    await start("s1", "0.3.0")
+    assert not (await start("a1")).checks.is_checking()
+
+
+async def test_invalid_requests_get_an_empty_answer(start) -> None:
+    await start("s1")
+    gossip = (await start("a1")).gossip
+    for request in (b"", b"\xff", b'{"node": "stranger", "has_session": false}'):
+        assert await gossip.driver.ask(gossip.members()[1], request, 60) == b""
+
+
+async def test_a_failed_join_is_logged_once(start, caplog) -> None:
+    agent = await start("a1")
+    address = agent.rpc.sockets[0].getsockname()
+    agent.rpc.close()
+    for _ in range(3):
+        await agent.gossip.join([address])
+    assert caplog.text.count("can't join") == 1
+
+
+async def test_only_repeated_results_count_and_are_logged_once(caplog) -> None:
+    caplog.set_level("INFO")
+    findings = PortFindings()
+    for problem in ("brief", "", "closed", "closed", "", "closed", "closed", "", "", "", "again", "again"):
+        findings.record("a1", PortReport(problem))
+    assert caplog.messages == ["closed", Mentions("a1 … open again"), "again"]
+    findings.forget_before(float("inf"))
+    assert not findings.closed
+
+
+@pytest.mark.parametrize(("source", "suspects_nat"), [("10.0.0.2", False), ("10.9.9.9", True)])
+def test_another_source_address_suggests_nat(source, suspects_nat) -> None:
+    node = Member("a1", "10.0.0.2", 8946, {"rpc_addr": "10.0.0.2:6868"})
+    text = describe_ports(replace(node, name="s1"), node, source, rpc=False, tcp=False, udp=False, udp_from_node=True)
+    assert ("NAT" in text) is suspects_nat
