@@ -168,6 +168,7 @@ class Sessions:
     def __init__(self, node: Node) -> None:
         self.node = node
         self.tries = 0
+        self.connect_errors = {}
 
     def attach(self, name: str, connect: Callable[[Attach], LocalSession]) -> LocalSession:
         self.tries += 1
