@@ -49,7 +49,7 @@ def manifests() -> dict[Path, str]:
     """Return the text of each generated file."""
     cronjobs = render("rbac-cronjobs", values="rbac.cronJobNamespaces={any}").replace('  namespace: "any"\n', "")
     texts = {
-        "servers": SERVERS + render("statefulset", "pdb"),
+        "servers": SERVERS + render("statefulset", "pdb", "configmap"),
         "agents": render("daemonset"),
         "services": render("services"),
         "jobs": JOBS + render("serviceaccount", "rbac-jobs", values="rbac.jobNamespaces={dkron-jobs}"),

@@ -104,11 +104,12 @@ spec:
             httpGet: {path: /readiness, port: http}
             periodSeconds: 5
             timeoutSeconds: 3
+          envFrom:
+            - configMapRef: {name: dkron-server-count}
           env:
             - name: DKRON_NODE_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: DKRON_SERVER, value: "true"}
-            - {name: DKRON_BOOTSTRAP_EXPECT, value: "3"}
             - {name: DKRON_HTTP_ADDR, value: "0.0.0.0:8080"}
             - {name: DKRON_HTTP_TOKEN_FILE, value: /etc/dkron-tokens/tokens}
             # Annotations can't carry a token, so every pod may read the metrics on this port. No Service leads to it.
@@ -160,3 +161,14 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {app.kubernetes.io/name: dkron, app.kubernetes.io/component: server}
+---
+# The number of servers: change it along with `replicas`. If it were in the pods' template, a change would restart them
+# while one is missing, and the store would lose its majority.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: dkron-server-count
+  labels:
+    app.kubernetes.io/name: dkron
+data:
+  DKRON_BOOTSTRAP_EXPECT: "3"

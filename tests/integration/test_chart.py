@@ -58,11 +58,18 @@ def test_names_volumes_and_immutable_fields_are_as_released() -> None:
     old = by_name((ROOT / "tests/data/kubernetes/deployed-0.3.0.yaml").read_text())
     del old["Namespace/dkron"]
     new = render()
-    assert new.keys() == old.keys()
+    assert new.keys() >= old.keys()
     for name, item in old.items():
         for field in ("selector", "clusterIP", "serviceName", "podManagementPolicy", "volumeClaimTemplates"):
             assert new[name].get("spec", {}).get(field) == item.get("spec", {}).get(field), (name, field)
     assert pod(new["DaemonSet/dkron-agent"])["volumes"] == pod(old["DaemonSet/dkron-agent"])["volumes"]
+
+
+def test_scaling_restarts_no_server() -> None:
+    """With one of three servers gone, the restart of another would stop the store."""
+    three, two = render(), render("servers: {replicas: 2}")
+    assert two["StatefulSet/dkron-server"]["spec"]["template"] == three["StatefulSet/dkron-server"]["spec"]["template"]
+    assert two["ConfigMap/dkron-server-count"]["data"] == {"DKRON_BOOTSTRAP_EXPECT": "2"}
 
 
 def test_releases_share_no_directory_on_a_machine() -> None:

@@ -68,11 +68,12 @@ spec:
             {{- end }}
             periodSeconds: 5
             timeoutSeconds: 3
+          envFrom:
+            - configMapRef: {name: {{ $name }}-server-count}
           env:
             - name: DKRON_NODE_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: DKRON_SERVER, value: "true"}
-            - {name: DKRON_BOOTSTRAP_EXPECT, value: {{ quote .Values.servers.replicas }}}
             {{- if not $embedded }}
             - {name: DKRON_BACKEND, value: {{ .Values.store.backend }}}
             - {name: DKRON_BACKEND_MACHINE, value: {{ join "," .Values.store.machines | quote }}}
