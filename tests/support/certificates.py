@@ -55,11 +55,12 @@ class Authority:
         begins: datetime.timedelta = -HOUR,
         ends: datetime.timedelta = HOUR,
         usage: Sequence[x509.ObjectIdentifier] = (),
+        host: str = HOST,
     ) -> None:
         """Write `NAME.pem` and `NAME.key`, a certificate for `usage` or for any use."""
         key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-        certificate = self._sign(subject, key.public_key(), begins, ends, usage=usage)
+        certificate = self._sign(subject, key.public_key(), begins, ends, usage=usage, host=host)
         (folder / f"{name}.pem").write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
         (folder / f"{name}.key").write_bytes(_private(key))
 
@@ -72,9 +73,10 @@ class Authority:
         *,
         authority: bool = False,
         usage: Sequence[x509.ObjectIdentifier] = (),
+        host: str = HOST,
     ) -> x509.Certificate:
         now = datetime.datetime.now(datetime.UTC)
-        names = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address(HOST))])
+        names = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address(host))])
         draft = (
             x509.CertificateBuilder(self._name, subject, key, x509.random_serial_number())
             .not_valid_before(now + begins)

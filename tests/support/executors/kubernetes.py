@@ -64,11 +64,11 @@ class Kubernetes(Server):
         program = ["kube-apiserver"] if REAL else [sys.executable, "-m", "tests.support.executors.api_server"]
         return [*program, *(f"--{name}={value}" for name, value in options.items())]
 
-    def control_jobs(self) -> subprocess.Popen[bytes]:
-        """Start the controller of Jobs."""
+    def start_controllers(self, names: str) -> subprocess.Popen[bytes]:
+        """Write an administrator's `kubeconfig` into the folder, and start the controllers with it."""
         cluster = {"server": self.url, "certificate-authority": str(self.folder / "ca.pem")}
         config = write_kubeconfig(self.folder / "kubeconfig", cluster, {"token": _ADMIN})
-        options = [f"--kubeconfig={config}", "--controllers=job", "--leader-elect=false", "--secure-port=0"]
+        options = [f"--kubeconfig={config}", f"--controllers={names}", "--leader-elect=false", "--secure-port=0"]
         command = ["kube-controller-manager", *options]
         with (self.folder / "controller.log").open("ab") as log:
             return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], stdout=log, stderr=log)
@@ -124,7 +124,7 @@ def running_cluster(folder: Path) -> Generator[Kubernetes]:
         etcd = stack.enter_context(Etcd(folder)).address if REAL else ""
         server = stack.enter_context(Kubernetes(folder, etcd))
         if REAL:
-            controller = server.control_jobs()
+            controller = server.start_controllers("job")
             stack.callback(controller.wait)
             stack.callback(controller.kill)
         server.create("/api/v1/namespaces", metadata={"name": "dkron"})
