@@ -76,6 +76,8 @@ class Kubernetes(Server):
     def healthy(self) -> bool:
         try:
             self.call("GET", "/api/v1/namespaces/default")
+            if REAL:  # it answers earlier, but the controllers give up unless it is ready within 10 s
+                urllib.request.urlopen(f"{self.url}/readyz", timeout=30, context=self._tls).close()
         except OSError:
             return False
         return True
