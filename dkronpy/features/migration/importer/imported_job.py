@@ -10,8 +10,8 @@ import shlex
 import unicodedata
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from dataclasses import dataclass, replace
+from typing import Final
 
 from dkronpy.core.model.names import replace_invalid_chars
 from dkronpy.core.options.executors import parse_executor_config
@@ -35,7 +35,7 @@ SourceFires = Callable[[TimeNs, int], list[TimeNs]]
 """Takes a time and a count, and returns the next times at which the source would run the job."""
 
 
-@dataclass(frozen=True)
+@dataclass
 class ImportedJob:
     """`document` is the job as users write it, with its counters. If the job can't be imported, `problem` says why and
     the document is empty."""
@@ -72,34 +72,14 @@ class ImportedJob:
     def with_change(self, kind: ChangeKind, text: str) -> ImportedJob:
         return replace(self, changes=(*self.changes, ImportChange(kind, text)))
 
-
-@dataclass
-class JobDraft:
-    """Collects the fields of an `ImportedJob` step by step."""
-
-    name: str
-    origin: str
-    location: str
-    schedule: str = ""
-    document: Json = field(default_factory=dict[str, object])
-    changes: list[ImportChange] = field(default_factory=list[ImportChange])
-    source_fires: SourceFires | None = None
-    problem: str = ""
-    suggested_fields: tuple[str, ...] = ()
-    base_name: str = ""
-    is_name_chosen: bool = False
-    command: str = ""
-    former_config: Json | None = None
-    counterpart: Counterpart | None = None
-
     def add_change(self, kind: ChangeKind, text: str) -> None:
-        self.changes.append(ImportChange(kind, text))
+        self.changes += (ImportChange(kind, text),)
 
     def build(self) -> ImportedJob:
-        fields: dict[str, Any] = {**vars(self), "document": {}, "changes": ()}
-        if not self.problem:
-            fields |= {"document": {"name": self.name, **self.document}, "changes": tuple(self.changes)}
-        return ImportedJob(**fields)
+        """Return the finished job for a draft whose fields an importer has filled in step by step."""
+        if self.problem:
+            return replace(self, document={}, changes=())
+        return replace(self, document={"name": self.name, **self.document})
 
 
 def with_target_tags(job: ImportedJob, tags: Mapping[str, str]) -> ImportedJob:

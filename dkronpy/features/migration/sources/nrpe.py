@@ -16,7 +16,7 @@ from dkronpy.core.model.names import UniqueNameGenerator
 from dkronpy.core.schedule.parser import parse_interval
 from dkronpy.core.values.units import format_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft, build_shell_config
+from dkronpy.features.migration.importer.imported_job import ImportedJob, build_shell_config
 from dkronpy.features.migration.importer.lines import check_text, read_source_text
 from dkronpy.features.migration.importer.machines import LOCAL_MACHINE, SourceMachine
 from dkronpy.features.migration.sources.cron.lines import sanitize_comment
@@ -98,7 +98,7 @@ def _convert_check(
 ) -> ImportedJob:
     if line.problem:
         return ImportedJob(job, {}, "NRPE", line.place, problem=f"{line.place}: {line.problem}")
-    draft = JobDraft(job, "NRPE", line.place, f"(Nagios calls {name})")
+    draft = ImportedJob(job, {}, "NRPE", line.place, f"(Nagios calls {name})")
     command = command_prefix + line.value
     if any(match[1].startswith("ARG") for match in _MACRO_PATTERN.finditer(command)):
         fix = "write them into the command"

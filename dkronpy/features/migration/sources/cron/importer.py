@@ -14,7 +14,7 @@ from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.fields import MAX_TEXT_CHARS
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft, build_shell_config, encode_payload
+from dkronpy.features.migration.importer.imported_job import ImportedJob, build_shell_config, encode_payload
 from dkronpy.features.migration.importer.lines import check_text
 from dkronpy.features.migration.model.migration import Counterpart, CronKind, OldScheduler
 from dkronpy.features.migration.sources.cron import lines as cron_lines
@@ -73,10 +73,10 @@ def read_crontabs(crontabs: Iterable[Crontab], prefix: str = "") -> list[Importe
     return [draft.build() for draft in drafts]
 
 
-def _convert_crontab(crontab: Crontab, prefix: str) -> Iterator[JobDraft]:
+def _convert_crontab(crontab: Crontab, prefix: str) -> Iterator[ImportedJob]:
     last = crontab.text.count("\n") + 1  # Vixie's cron ignores a line that has no end
     for entry in cron_lines.parse_entries(crontab.text, crontab.cron):
-        draft = JobDraft("", "cron", f"{crontab.name}, line {entry.number}", base_name=f"line-{entry.number}")
+        draft = ImportedJob("", {}, "cron", f"{crontab.name}, line {entry.number}", base_name=f"line-{entry.number}")
         if name := crontab.names.get(entry.number) or re.sub("-+", "-", replace_invalid_chars(entry.name)).strip("-"):
             draft.base_name = name
             draft.is_name_chosen = True
@@ -92,7 +92,7 @@ def _convert_crontab(crontab: Crontab, prefix: str) -> Iterator[JobDraft]:
         yield draft
 
 
-def _convert_line(entry: cron_lines.CrontabEntry, crontab: Crontab, prefix: str, draft: JobDraft) -> None:
+def _convert_line(entry: cron_lines.CrontabEntry, crontab: Crontab, prefix: str, draft: ImportedJob) -> None:
     if _ASSIGNMENT_PATTERN.match(entry.line):
         raise ValueError("cron ignores this variable: remove what follows the closing quote, or close the quote")
     draft.schedule, *words = cron_lines.split_line(entry.line, int(crontab.system))
@@ -125,7 +125,7 @@ def _convert_line(entry: cron_lines.CrontabEntry, crontab: Crontab, prefix: str,
         draft.counterpart = Counterpart(OldScheduler.CRON, raw_command, crontab.path, owner, draft.schedule)
 
 
-def _apply_vixie_rules(draft: JobDraft, text: str, cron_hint: str) -> None:
+def _apply_vixie_rules(draft: ImportedJob, text: str, cron_hint: str) -> None:
     """Note the peculiarities of Vixie's cron. A `cron_hint` means that this kind is only a guess. Raises ValueError."""
     command, rest = cron_lines.split_command(text)
     if rest and cron_lines.is_unfinished(command):
@@ -138,7 +138,7 @@ def _apply_vixie_rules(draft: JobDraft, text: str, cron_hint: str) -> None:
         draft.add_change(ChangeKind.MEANING, text)
 
 
-def _apply_busybox_rules(draft: JobDraft, entry: cron_lines.CrontabEntry, text: str) -> None:
+def _apply_busybox_rules(draft: ImportedJob, entry: cron_lines.CrontabEntry, text: str) -> None:
     """Apply and note the peculiarities of BusyBox's crond. Raises ValueError for a line that it doesn't run."""
     if entry.line.startswith("-") or text.startswith("-"):
         raise ValueError("BusyBox's crond can't run a line with - before its time or its command: remove the option")
@@ -157,7 +157,7 @@ def _apply_busybox_rules(draft: JobDraft, entry: cron_lines.CrontabEntry, text: 
     draft.suggested_fields = ("concurrency",)
 
 
-def _without_options(text: str, draft: JobDraft) -> str:
+def _without_options(text: str, draft: ImportedJob) -> str:
     """Remove cronie's option before the command."""
     if not text.startswith("-"):
         return text
@@ -176,7 +176,7 @@ def _check_field_count(text: str) -> None:
         raise ValueError(message)
 
 
-def _set_schedule(draft: JobDraft, env: dict[str, str], cron: CronKind) -> None:
+def _set_schedule(draft: ImportedJob, env: dict[str, str], cron: CronKind) -> None:
     timezone = env.get("CRON_TZ", "")
     if timezone:
         try:
@@ -212,7 +212,7 @@ def _set_schedule(draft: JobDraft, env: dict[str, str], cron: CronKind) -> None:
         draft.source_fires = partial(cron_fires, draft.schedule, timezone or local_zone(), cron=cron)
 
 
-def _set_command(draft: JobDraft, stdin: str, user: str, env: dict[str, str], cron: CronKind) -> None:
+def _set_command(draft: ImportedJob, stdin: str, user: str, env: dict[str, str], cron: CronKind) -> None:
     command = draft.command
     shell = env.get("SHELL", "/bin/sh")
     variables = {"PATH": CRON_PATH, "SHELL": shell}
@@ -233,7 +233,7 @@ def _set_command(draft: JobDraft, stdin: str, user: str, env: dict[str, str], cr
     elif user:
         before.append(f"cd ~{user} || exit 1" if re.fullmatch(r"[a-z_][a-z0-9_.-]*", user) else 'cd "$HOME" || exit 1')
     else:
-        draft.changes.append(NO_USER_CHANGE)
+        draft.add_change(*NO_USER_CHANGE)
     line = command if shell in ("/bin/sh", "sh") else f"exec {shlex.quote(shell)} -c {shlex.quote(command)}"
     config = {**build_shell_config(line, variables, before=before), "clean_env": "true"}
     if user:
@@ -259,7 +259,7 @@ def _former_config(config: Json, *, has_default_path: bool) -> Json:
     return {**config, "command": command, "env": env}
 
 
-def _set_recipients(draft: JobDraft, mailto: str) -> None:
+def _set_recipients(draft: ImportedJob, mailto: str) -> None:
     """Make the job notify the recipients of cron's mail when it fails."""
     fields = fields_from_mailto(mailto)
     draft.document |= fields

@@ -29,7 +29,7 @@ from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import CUTOVER_METADATA_KEY, DkronDialect, DkronDump, Json, detect_dialect
-from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft, SourceFires
+from dkronpy.features.migration.importer.imported_job import ImportedJob, SourceFires
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.dkron.schedules import dkron_fires, translate_schedule
 
@@ -103,14 +103,11 @@ def convert_dump(dump: DkronDump, *, now: TimeNs) -> list[ImportedJob]:
         except ValueError as error:
             return ImportedJob(name, {}, "Dkron", problem=str(error))
 
-    def with_counterpart(source: Json) -> ImportedJob:
-        job = convert(source)
-        if job.problem:
-            return job
-        counterpart = Counterpart(OldScheduler.DKRON, str(source.get("name")), dump.url, schedule=job.schedule)
-        return replace(job, counterpart=counterpart)
-
-    return [*map(with_counterpart, dump.jobs)]
+    jobs = [*map(convert, dump.jobs)]
+    for source, job in zip(dump.jobs, jobs, strict=True):
+        if not job.problem:
+            job.counterpart = Counterpart(OldScheduler.DKRON, str(source.get("name")), dump.url, schedule=job.schedule)
+    return jobs
 
 
 def _source_fires(source: Json, document: Json, dialect: DkronDialect) -> SourceFires:
@@ -132,12 +129,12 @@ def _source_fires(source: Json, document: Json, dialect: DkronDialect) -> Source
     return read
 
 
-def _convert_job(source: Json, dialect: DkronDialect, names: frozenset[str], now: TimeNs) -> JobDraft:
+def _convert_job(source: Json, dialect: DkronDialect, names: frozenset[str], now: TimeNs) -> ImportedJob:
     """Convert a job of Dkron. `names` are those of all its jobs. Raises ValueError, which names the field."""
     original = _get_text(source, "name")
     name = _convert_name(original)
     document: Json = {"name": name} | _pick_fields(_COPIED_FIELDS, source)
-    draft = JobDraft(to_job_name(str(source.get("name"))), "Dkron", "", document=document)
+    draft = ImportedJob(to_job_name(str(source.get("name"))), document, "Dkron")
     if CUTOVER_METADATA_KEY in (metadata := _as_mapping(source.get("metadata"), "metadata")):
         document["metadata"] = {key: value for key, value in metadata.items() if key != CUTOVER_METADATA_KEY}
     if name != original:
@@ -157,7 +154,7 @@ def _convert_job(source: Json, dialect: DkronDialect, names: frozenset[str], now
         try:
             timezone = _get_text(source, "timezone")
             document["schedule"], changes = translate_schedule(schedule, timezone, dialect, job=original, now=now)
-            draft.changes += changes
+            draft.changes += tuple(changes)
         except ValueError as error:
             if amend_schedule(schedule, original) is None:
                 raise ValueError(f"schedule: {error}") from error
@@ -184,7 +181,7 @@ def _convert_name(name: str) -> str:
     return name if len(name) > MAX_NAME_CHARS and replace_invalid_chars(name) == name else to_job_name(name)
 
 
-def _convert_config(draft: JobDraft, source: Json) -> Json:
+def _convert_config(draft: ImportedJob, source: Json) -> Json:
     """Return the executor's options without the flags that were off in Dkron but would be on here, such as `yes`."""
     texts = _get_texts(source, "executor_config")
     config: Json = {**source["executor_config"], **texts}  # null options stay, for `dkron_compat` to remove
@@ -204,7 +201,7 @@ def _predict_failures(document: Json) -> list[tuple[str, str]]:
     return [*executors.config_warnings(executor, readable.get("executor_config", {}))]
 
 
-def _convert_tags(draft: JobDraft, tags: Mapping[str, str], dialect: DkronDialect) -> dict[str, str]:
+def _convert_tags(draft: ImportedJob, tags: Mapping[str, str], dialect: DkronDialect) -> dict[str, str]:
     """Return tags that select the same nodes as in Dkron. A value can end with a count of nodes, as in `web:2`."""
     converted: dict[str, str] = {}
     counted = 0

@@ -23,7 +23,7 @@ from dkronpy.features.dsari.jobs import DsariJobDocument, convert_jobs
 from dkronpy.features.dsari.values import DsariProblem
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft
+from dkronpy.features.migration.importer.imported_job import ImportedJob
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.dsari.runs import RunCount
 from dkronpy.util.net.hosts import join_host_port
@@ -205,7 +205,7 @@ def _build_retired_job(name: str, original: str) -> ImportedJob:
 def _convert_job(job: DsariJobDocument, tags: Mapping[str, str]) -> ImportedJob:
     document = {**job.value, "tags": dict(tags)} if tags else job.value
     schedule = str(job.value["schedule"])
-    draft = JobDraft(job.name, _ORIGIN_NAME, job.file, schedule, document, suggested_fields=job.suggested_fields)
+    draft = ImportedJob(job.name, document, _ORIGIN_NAME, job.file, schedule, suggested_fields=job.suggested_fields)
     if job.name != job.original:
         text = f"{job.original!r} is not a valid name here: the job is named {job.name!r} and displayed as before"
         draft.add_change(ChangeKind.NAME, text)
@@ -217,7 +217,7 @@ def _convert_job(job: DsariJobDocument, tags: Mapping[str, str]) -> ImportedJob:
         draft.add_change(ChangeKind.MEANING, f"{text} and when it works again")
     if job.translation.reason:
         draft.add_change(ChangeKind.FIELDS, job.translation.reason)
-    draft.changes += [ImportChange(ChangeKind.MEANING, text) for text in job.translation.differences]
+    draft.changes += tuple(ImportChange(ChangeKind.MEANING, text) for text in job.translation.differences)
     local = local_zone()
     default = default_zone().name
     if not (job.value["timezone"] or schedule.startswith(("@manually", "TZ=")) or have_same_offsets(local, default)):

@@ -18,7 +18,7 @@ from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 from dkronpy.features.migration.importer import imported_job
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import DkronDialect
-from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft, SourceFires, with_name
+from dkronpy.features.migration.importer.imported_job import ImportedJob, SourceFires, with_name
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.dkron.schedules import NAMED_SCHEDULES, dkron_fires, translate_schedule
 from dkronpy.features.migration.sources.kubernetes import pods
@@ -65,7 +65,7 @@ def read_cron_jobs(
         if manifest.get("kind") != "CronJob":
             others[str(manifest.get("kind") or "without a kind")[:80]] += 1
             continue
-        draft = JobDraft("", "Kubernetes", place)
+        draft = ImportedJob("", {}, "Kubernetes", place)
         try:
             _convert_cron_job(draft, manifest, names, runtime)
         except ValueError as error:
@@ -118,7 +118,7 @@ def flatten_lists(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[str
             yield place, manifest
 
 
-def _convert_cron_job(draft: JobDraft, manifest: Object, names: UniqueNameGenerator, runtime: str) -> None:
+def _convert_cron_job(draft: ImportedJob, manifest: Object, names: UniqueNameGenerator, runtime: str) -> None:
     metadata = object_at(manifest, "metadata")
     name = text_at(metadata, "name") or text_at(metadata, "generateName")
     if not name:
@@ -145,7 +145,7 @@ def _convert_cron_job(draft: JobDraft, manifest: Object, names: UniqueNameGenera
     note_left_out(draft, job, _JOB_FIELDS, "jobTemplate.spec.")
 
 
-def _convert_schedule(draft: JobDraft, spec: Object) -> None:
+def _convert_schedule(draft: ImportedJob, spec: Object) -> None:
     draft.schedule = text_at(spec, "schedule")
     schedule, zone = split_zone(draft.schedule, text_at(spec, "timeZone"))
     if not schedule:
@@ -167,7 +167,7 @@ def _convert_schedule(draft: JobDraft, spec: Object) -> None:
         text, changes = translate_schedule(with_seconds, zone, DkronDialect.V4, job=draft.name, now=0)
     except ValueError as error:
         raise ValueError(f"spec.schedule: {error}") from error
-    draft.changes += [change for change in changes if change.kind is not ChangeKind.NAMED_ZONE]
+    draft.changes += tuple(change for change in changes if change.kind is not ChangeKind.NAMED_ZONE)
     draft.document |= {"schedule": text.removeprefix("0 ") if not is_macro else text, "timezone": zone}
     draft.source_fires = make_fire_function(schedule, zone)
 
@@ -186,7 +186,7 @@ def make_fire_function(schedule: str, zone: str) -> SourceFires | None:
     return lambda after, count: dkron_fires(fields, zone, DkronDialect.V4, job="", after=after, count=count)
 
 
-def _convert_policies(draft: JobDraft, spec: Object, job: Object) -> None:
+def _convert_policies(draft: ImportedJob, spec: Object, job: Object) -> None:
     policy = text_at(spec, "concurrencyPolicy") or "Allow"
     if policy not in _CONCURRENCY_POLICIES:
         raise ValueError(f"spec.concurrencyPolicy: {policy!r} must be one of {', '.join(_CONCURRENCY_POLICIES)}")
@@ -211,7 +211,7 @@ def _convert_policies(draft: JobDraft, spec: Object, job: Object) -> None:
         draft.add_change(ChangeKind.MEANING, f"backoffLimit: {retries} becomes 100 retries, the maximum")
 
 
-def _has_gap_over(draft: JobDraft, span: DurationNs) -> bool:
+def _has_gap_over(draft: ImportedJob, span: DurationNs) -> bool:
     """Return whether two consecutive fires can be more than `span` apart, judging by the first fires after 1970."""
     if draft.source_fires is None:
         return parse_duration(draft.schedule.rpartition(" ")[2]) > span

@@ -11,7 +11,7 @@ from dkronpy.core.values.fields import check_env_name
 from dkronpy.core.values.scalars import scalar_text
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.imported_job import JobDraft, build_argv_config
+from dkronpy.features.migration.importer.imported_job import ImportedJob, build_argv_config
 from dkronpy.util.files.documents import floats_to_text
 from dkronpy.util.kubernetes.objects import Object, object_at
 
@@ -54,7 +54,7 @@ def integer_at(source: Object, key: str) -> int | None:
     return int(text.partition(".")[0]) if text else None
 
 
-def note_left_out(draft: JobDraft, section: Object, imported: Container[str], path: str) -> None:
+def note_left_out(draft: ImportedJob, section: Object, imported: Container[str], path: str) -> None:
     """Report the fields of an object that are not imported."""
     for key, value in section.items():
         if key not in imported and value not in (None, [], {}) and _DEFAULT_VALUES.get(key) != value:
@@ -70,7 +70,7 @@ _IMPORTED_POD_FIELDS: Final = frozenset({"containers", "restartPolicy", "termina
 _IMPORTED_CONTAINER_FIELDS: Final = frozenset({"name", "image", "command", "args", "env", "workingDir"})
 
 
-def add_executor(draft: JobDraft, job_template: Object, namespace: str, runtime: str) -> None:
+def add_executor(draft: ImportedJob, job_template: Object, namespace: str, runtime: str) -> None:
     """Add the executor and its options to a job. Without a `runtime`, a pod that has one container with an explicit
     command becomes a plain command. Raises ValueError."""
     job = object_at(job_template, "spec", "spec.jobTemplate.")
@@ -116,7 +116,7 @@ def _extract_metadata(source: Object) -> Json:
     return {key: metadata[key] for key in ("labels", "annotations") if metadata.get(key)}
 
 
-def _build_shell_config(draft: JobDraft, pod: Object, runtime: str) -> Json:
+def _build_shell_config(draft: ImportedJob, pod: Object, runtime: str) -> Json:
     containers = objects_at(pod, "containers")
     if len(containers) != 1:
         problem = f"it has {len(containers)} containers, but a job runs one command"
@@ -143,7 +143,7 @@ def _build_shell_config(draft: JobDraft, pod: Object, runtime: str) -> Json:
     return config
 
 
-def _convert_env(draft: JobDraft, container: Object) -> dict[str, str]:
+def _convert_env(draft: ImportedJob, container: Object) -> dict[str, str]:
     env: dict[str, str] = {}
     for index, entry in enumerate(objects_at(container, "env")):
         name = text_at(entry, "name")

@@ -47,7 +47,7 @@ def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[importe
         if unit in seen:
             continue
         seen.add(unit)
-        draft = imported_job.JobDraft(names.generate(argument.stem), "systemd", str(path))
+        draft = imported_job.ImportedJob(names.generate(argument.stem), {}, "systemd", str(path))
         try:
             if argument.suffix != ".timer":
                 raise UnitError(f"{argument} is not a timer: name files that end with .timer")
@@ -61,7 +61,9 @@ def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[importe
     return jobs
 
 
-def _convert_timer(draft: imported_job.JobDraft, timer: SystemdUnit, search_path: UnitSearchPath, now: TimeNs) -> None:
+def _convert_timer(
+    draft: imported_job.ImportedJob, timer: SystemdUnit, search_path: UnitSearchPath, now: TimeNs
+) -> None:
     if not timer.sections.get("Timer"):
         raise UnitError(f"{timer.path} has no settings in a section [Timer]: write that line above them")
     expand = SpecifierExpander(timer)
@@ -103,7 +105,7 @@ def _load_service(timer: SystemdUnit, search_path: UnitSearchPath, expand: Speci
     raise UnitError(f"{timer.path}: can't find {name}, which the timer starts: {fix} into the same directory")
 
 
-def _set_schedule(draft: imported_job.JobDraft, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs) -> None:
+def _set_schedule(draft: imported_job.ImportedJob, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs) -> None:
     settings = {key: values for key in unit_files.TRIGGER_SETTINGS if (values := timer.all("Timer", key))}
     draft.schedule = "; ".join(f"{each.key}={each.text}" for values in settings.values() for each in values)
     if not settings and not any(_is_true(timer, key) for key in _EVENT_SETTINGS):
@@ -145,7 +147,7 @@ def _source_fires(calendars: Sequence[OnCalendar], zone: str) -> imported_job.So
     return lambda after, count: sorted({time for each in calendars for time in each.fires(after, count, zone)})[:count]
 
 
-def _convert_interval(draft: imported_job.JobDraft, setting: UnitSetting) -> str:
+def _convert_interval(draft: imported_job.ImportedJob, setting: UnitSetting) -> str:
     """Return the `@every` schedule that replaces an interval counted from the unit's last start or end."""
     span = max(setting.read(unit_files.parse_time_span) // SECOND, 1) * SECOND
     since = "the last start" if setting.key == "OnUnitActiveSec" else "the end of the last run"
@@ -155,7 +157,7 @@ def _convert_interval(draft: imported_job.JobDraft, setting: UnitSetting) -> str
     return f"@every {format_duration(span)}"
 
 
-def _set_spread(draft: imported_job.JobDraft, timer: SystemdUnit) -> bool:
+def _set_spread(draft: imported_job.ImportedJob, timer: SystemdUnit) -> bool:
     """Convert the timer's random delays into the job's `spread`. Return whether the timer has any."""
     delay_settings = ("RandomizedDelaySec", "RandomizedOffsetSec")
     spans = {

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from dkronpy.core.values.units import format_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.imported_job import JobDraft, build_argv_config, build_shell_config
+from dkronpy.features.migration.importer.imported_job import ImportedJob, build_argv_config, build_shell_config
 from dkronpy.features.migration.importer.lines import read_source_text
 from dkronpy.features.migration.sources.systemd import unit_commands, unit_files
 from dkronpy.features.migration.sources.systemd.unit_commands import SpecifierExpander, UnitCommand
@@ -69,7 +69,7 @@ _DESCRIPTIVE_SETTINGS: Final = frozenset({"Description", "Documentation", "Sourc
 """Settings that are purely descriptive, so that dropping them isn't reported."""
 
 
-def add_service(draft: JobDraft, service: SystemdUnit) -> None:
+def add_service(draft: ImportedJob, service: SystemdUnit) -> None:
     """Add what the service runs, and report the settings that have no equivalent. Raises UnitError."""
     expand = SpecifierExpander(service)
     before: list[str] = []
@@ -110,7 +110,7 @@ def add_service(draft: JobDraft, service: SystemdUnit) -> None:
     report_left_out(draft, service, "Service", _LIMIT_SETTINGS.union(_PROCESS_SETTINGS, _command_settings(service)))
 
 
-def _read_account(draft: JobDraft, service: SystemdUnit, expand: SpecifierExpander) -> str:
+def _read_account(draft: ImportedJob, service: SystemdUnit, expand: SpecifierExpander) -> str:
     """Return the user, and the group if the service names one; empty for the agent's."""
     user = service.last("Service", "User").read(lambda text: unit_files.reject_quotes(expand(text)))
     group = service.last("Service", "Group").read(lambda text: unit_files.reject_quotes(expand(text)))
@@ -124,7 +124,7 @@ def _read_account(draft: JobDraft, service: SystemdUnit, expand: SpecifierExpand
     return f"{user}:{group}" if group else user
 
 
-def _read_environment(draft: JobDraft, service: SystemdUnit, expand: SpecifierExpander) -> dict[str, str]:
+def _read_environment(draft: ImportedJob, service: SystemdUnit, expand: SpecifierExpander) -> dict[str, str]:
     env: dict[str, str] = {}
     for setting in service.all("Service", "Environment"):
         ignored: list[str] = []
@@ -141,7 +141,7 @@ def _read_environment(draft: JobDraft, service: SystemdUnit, expand: SpecifierEx
     return env
 
 
-def _read_environment_files(draft: JobDraft, service: SystemdUnit) -> tuple[list[str], dict[str, str]]:
+def _read_environment_files(draft: ImportedJob, service: SystemdUnit) -> tuple[list[str], dict[str, str]]:
     """Return lines that read the files of `EnvironmentFile=`, and the variables in them on the service's machine."""
     lines: list[str] = []
     known: dict[str, str] = {}
@@ -178,7 +178,7 @@ def _command_settings(service: SystemdUnit) -> tuple[str, ...]:
     return ("ExecStartPre", "ExecStart", *after)
 
 
-def _set_limits(draft: JobDraft, service: SystemdUnit, config: dict[str, Any]) -> None:
+def _set_limits(draft: ImportedJob, service: SystemdUnit, config: dict[str, Any]) -> None:
     kind = service.last("Service", "Type", "simple").text
     if kind not in ("simple", "exec", "oneshot", "idle"):
         note = f"Type={kind}: here the run ends with its command, even if other processes continue"
@@ -202,7 +202,7 @@ def _set_limits(draft: JobDraft, service: SystemdUnit, config: dict[str, Any]) -
         draft.add_change(ChangeKind.LEFT_OUT, note)
 
 
-def report_left_out(draft: JobDraft, unit: SystemdUnit, section: str, known: frozenset[str]) -> None:
+def report_left_out(draft: ImportedJob, unit: SystemdUnit, section: str, known: frozenset[str]) -> None:
     """Report the settings in `section` and in [Unit] that are not `known`, and the lines that systemd ignores."""
     for name in (section, "Unit"):
         for key, settings in unit.sections.get(name, {}).items():
