@@ -7,8 +7,9 @@ messages as JSON. Fields have only been added since 2.0, and their numbers have 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from functools import partial
-from typing import Annotated, Any, Final, TypeVar
+from functools import cache, partial
+from types import UnionType
+from typing import Annotated, Any, Final, TypeVar, get_args, get_origin
 
 import msgspec
 
@@ -89,52 +90,29 @@ def _read_text(value: bytes) -> str:
     return str(value, "utf-8", "replace")
 
 
-def _map_reader(reader: _FieldReader) -> _FieldReader:
-    return lambda item: {_read_text(protobuf_field(item, 1)): reader(protobuf_field(item, 2))}
+_SCALAR_READERS: Final[dict[type, _FieldReader]] = {str: _read_text, int: int, bool: bool, bytes: lambda value: value}
 
 
-_TEXT_MAP_READER: Final = _map_reader(_read_text)
-_TIME_READER: Final = partial(_read_message, {1: ("seconds", int), 2: ("nanos", int)})
-_OPTIONAL_TIME_READER: Final = partial(_read_message, {1: ("has_value", bool), 2: ("time", _TIME_READER)})
-_JOB_FIELDS: Final[_MessageFields] = {
-    1: ("name", _read_text),
-    2: ("timezone", _read_text),
-    3: ("schedule", _read_text),
-    7: ("owner", _read_text),
-    8: ("owner_email", _read_text),
-    9: ("success_count", int),
-    10: ("error_count", int),
-    11: ("disabled", bool),
-    12: ("tags", _TEXT_MAP_READER),
-    13: ("retries", int),
-    14: ("dependent_jobs", lambda name: [_read_text(name)]),
-    15: ("parent_job", _read_text),
-    16: ("concurrency", _read_text),
-    17: ("executor", _read_text),
-    18: ("executor_config", _TEXT_MAP_READER),
-    19: ("status", _read_text),
-    20: ("metadata", _TEXT_MAP_READER),
-    23: ("next", _TIME_READER),
-    24: ("displayname", _read_text),
-    25: ("last_success", _OPTIONAL_TIME_READER),
-    26: ("last_error", _OPTIONAL_TIME_READER),
-    27: ("processors", _map_reader(partial(_read_message, {1: ("config", _TEXT_MAP_READER)}))),
-    28: ("ephemeral", bool),
-    29: ("expires_at", _OPTIONAL_TIME_READER),
-    30: ("starts_at", _OPTIONAL_TIME_READER),
-}
-_EXECUTION_FIELDS: Final[_MessageFields] = {
-    1: ("job_name", _read_text),
-    2: ("success", bool),
-    3: ("output", lambda output: output),
-    4: ("node_name", _read_text),
-    5: ("group", int),
-    6: ("attempt", int),
-    7: ("started_at", _TIME_READER),
-    8: ("finished_at", _TIME_READER),
-}
+@cache
+def _reader_for(kind: Any) -> _FieldReader:
+    """Return the function that reads a record, or a field of this type."""
+    if get_origin(kind) is UnionType:  # a field that may be None
+        return _reader_for(get_args(kind)[0])
+    if kind == list[str]:
+        return lambda item: [_read_text(item)]
+    if get_origin(kind) is dict:
+        read_value = _reader_for(get_args(kind)[1])
+        return lambda item: {_read_text(protobuf_field(item, 1)): read_value(protobuf_field(item, 2))}
+    if kind in _SCALAR_READERS:
+        return _SCALAR_READERS[kind]
+    fields = {}
+    for field in msgspec.structs.fields(kind):
+        field_type, number, *_ = get_args(field.type)
+        fields[number] = (field.name, _reader_for(field_type))
+    return partial(_read_message, fields)
 
-# ---- The records.
+
+# ---- The records. Each field is annotated with its number in protobuf.
 
 YEAR_ONE_SECONDS: Final = -62_135_596_800
 """Go's zero time, which means "never", in seconds since the epoch."""
@@ -142,8 +120,8 @@ _YEAR_10000_SECONDS: Final = 253_402_300_800
 
 
 class ProtobufTime(msgspec.Struct, frozen=True, order=True):
-    seconds: Annotated[int, msgspec.Meta(ge=YEAR_ONE_SECONDS, lt=_YEAR_10000_SECONDS)] = 0
-    nanos: Annotated[int, msgspec.Meta(ge=0, lt=SECOND)] = 0
+    seconds: Annotated[int, 1, msgspec.Meta(ge=YEAR_ONE_SECONDS, lt=_YEAR_10000_SECONDS)] = 0
+    nanos: Annotated[int, 2, msgspec.Meta(ge=0, lt=SECOND)] = 0
 
     @property
     def ns(self) -> TimeNs:
@@ -154,44 +132,44 @@ ZERO_TIME: Final = ProtobufTime(YEAR_ONE_SECONDS)
 
 
 class OptionalTime(msgspec.Struct, frozen=True, order=True):
-    has_value: bool = False
-    time: ProtobufTime = ZERO_TIME
+    has_value: Annotated[bool, 1] = False
+    time: Annotated[ProtobufTime, 2] = ZERO_TIME
 
     def to_json(self) -> str | None:
         return format_rfc3339(self.time.ns) if self.has_value else None
 
 
 class DkronProcessor(msgspec.Struct):
-    config: dict[str, str] = {}
+    config: Annotated[dict[str, str], 1] = {}
 
 
 class DkronJob(msgspec.Struct):
-    name: str = ""
-    displayname: str = ""
-    timezone: str = ""
-    schedule: str = ""
-    owner: str = ""
-    owner_email: str = ""
-    success_count: int = 0
-    error_count: int = 0
-    last_success: OptionalTime = OptionalTime()
-    last_error: OptionalTime = OptionalTime()
-    disabled: bool = False
-    tags: dict[str, str] | None = None
-    metadata: dict[str, str] | None = None
-    retries: int = 0
-    dependent_jobs: list[str] = []
-    parent_job: str = ""
-    processors: dict[str, DkronProcessor] = {}
-    concurrency: str = ""
-    executor: str = ""
-    executor_config: dict[str, str] | None = None
-    status: str = ""
-    next: ProtobufTime = ProtobufTime()
-    ephemeral: bool = False
-    starts_at: OptionalTime | None = None
+    name: Annotated[str, 1] = ""
+    displayname: Annotated[str, 24] = ""
+    timezone: Annotated[str, 2] = ""
+    schedule: Annotated[str, 3] = ""
+    owner: Annotated[str, 7] = ""
+    owner_email: Annotated[str, 8] = ""
+    success_count: Annotated[int, 9] = 0
+    error_count: Annotated[int, 10] = 0
+    last_success: Annotated[OptionalTime, 25] = OptionalTime()
+    last_error: Annotated[OptionalTime, 26] = OptionalTime()
+    disabled: Annotated[bool, 11] = False
+    tags: Annotated[dict[str, str] | None, 12] = None
+    metadata: Annotated[dict[str, str] | None, 20] = None
+    retries: Annotated[int, 13] = 0
+    dependent_jobs: Annotated[list[str], 14] = []
+    parent_job: Annotated[str, 15] = ""
+    processors: Annotated[dict[str, DkronProcessor], 27] = {}
+    concurrency: Annotated[str, 16] = ""
+    executor: Annotated[str, 17] = ""
+    executor_config: Annotated[dict[str, str] | None, 18] = None
+    status: Annotated[str, 19] = ""
+    next: Annotated[ProtobufTime, 23] = ProtobufTime()
+    ephemeral: Annotated[bool, 28] = False
+    starts_at: Annotated[OptionalTime | None, 30] = None
     """None if a Dkron before 4.0.9 wrote the job."""
-    expires_at: OptionalTime = OptionalTime()
+    expires_at: Annotated[OptionalTime, 29] = OptionalTime()
 
     def to_json(self) -> Json:
         """Return the job as the API of Dkron 4 shows it."""
@@ -209,14 +187,14 @@ class DkronJob(msgspec.Struct):
 
 
 class DkronExecution(msgspec.Struct):
-    job_name: str = ""
-    started_at: ProtobufTime = ZERO_TIME
-    finished_at: ProtobufTime = ZERO_TIME
-    success: bool = False
-    output: bytes = b""
-    node_name: str = ""
-    group: int = 0
-    attempt: int = 0
+    job_name: Annotated[str, 1] = ""
+    started_at: Annotated[ProtobufTime, 7] = ZERO_TIME
+    finished_at: Annotated[ProtobufTime, 8] = ZERO_TIME
+    success: Annotated[bool, 2] = False
+    output: Annotated[bytes, 3] = b""
+    node_name: Annotated[str, 4] = ""
+    group: Annotated[int, 5] = 0
+    attempt: Annotated[int, 6] = 0
 
     @property
     def key(self) -> str:
@@ -241,6 +219,6 @@ def decode_record(value: bytes, kind: type[_Record]) -> _Record:
     try:
         if value.startswith(b"{"):  # as protobuf, this would begin a group, which Dkron's messages don't have
             return msgspec.json.decode(value, type=kind)
-        return msgspec.convert(_read_message(_JOB_FIELDS if kind is DkronJob else _EXECUTION_FIELDS, value), kind)
+        return msgspec.convert(_reader_for(kind)(value), kind)
     except (msgspec.DecodeError, TypeError, RecursionError) as error:  # TypeError: a number in place of a text
         raise ValueError(str(error)) from error
