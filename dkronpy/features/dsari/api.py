@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 import msgspec
 from aiohttp.web import Request
+from msgspec.structs import asdict
 
 from dkronpy.api.base.routing import Resource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
@@ -38,17 +39,5 @@ class SourceRoutes(Resource, tag="jobs"):
     @route("GET /v1/sources", Permission.VIEW_ALL)
     async def sources(self, request: Request) -> list[SourceSchema]:
         """This server's job directory and its state. Returns a list with the directory, or an empty list."""
-        return [_describe_source(report) for report in self._sources()]
-
-
-def _describe_source(report: SourceReport) -> SourceSchema:
-    return SourceSchema(
-        directory=report.directory,
-        state=report.state,
-        looked_at=time_or_null(report.at),
-        digest=report.digest,
-        files=report.files,
-        jobs=report.jobs,
-        problems=report.problems,
-        warnings=report.warnings,
-    )
+        documents = [{**asdict(report), "looked_at": time_or_null(report.at)} for report in self._sources()]
+        return msgspec.convert(documents, list[SourceSchema])

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.metrics_core import Metric
+from prometheus_client.registry import Collector
 
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.routing import Resource
 from dkronpy.cluster.config import JobDirRemove
+from dkronpy.cluster.metrics.gauges import labelled_gauge
 from dkronpy.core.model.faults import NodeCheck
 from dkronpy.features.dsari.api import SourceRoutes
 from dkronpy.features.dsari.job_watcher import JobWatcher
 from dkronpy.features.dsari.kinds import KINDS
-from dkronpy.features.dsari.metrics import JobDirectoryGauges
 from dkronpy.features.dsari.model import SourceReport, SourceState
 from dkronpy.features.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
 from dkronpy.features.feature import Feature, FeatureHost
@@ -26,7 +30,7 @@ class DsariFeature(Feature):
         node = settings.node_name
         files = TriggerDirectory(settings.trigger_dir)
         self._triggers = TriggerWatcher(files, node, host.store, host.mirror, host.catalog.requests, host.now)
-        self.tasks = [self._watch_trigger_files]
+        self.tasks = [self._triggers.run]
         self._directory: JobWatcher | None = None
         if settings.job_dir is not None:
             delete = settings.job_dir_remove is JobDirRemove.DELETE
@@ -73,10 +77,6 @@ class DsariFeature(Feature):
     def wake(self) -> None:
         self._triggers.wake()
 
-    async def _watch_trigger_files(self) -> None:
-        await self._host.mirror.loaded.wait()
-        await self._triggers.run()
-
     def _directory_faults(self) -> list[str]:
         """Return why the job directory is not fully applied. Merely waiting for the store is not a fault."""
         report = None if self._directory is None else self._directory.report
@@ -85,3 +85,19 @@ class DsariFeature(Feature):
         labels = {SourceState.REFUSED: "invalid", SourceState.OUTDATED: "outdated"}
         state = labels.get(report.state, "only partly in force")
         return [f"the job directory {report.directory} is {state}", *report.problems]
+
+
+class JobDirectoryGauges(Collector):
+    """Exports the state of the job directory to Prometheus."""
+
+    def __init__(self, report: Callable[[], SourceReport]) -> None:
+        self._report = report
+
+    def collect(self) -> Iterable[Metric]:
+        report = self._report()
+        yield GaugeMetricFamily("dkron_source_jobs", "Jobs that the job directory defines.", value=len(report.jobs))
+        yield GaugeMetricFamily("dkron_source_problems", "Problems in the job directory.", value=len(report.problems))
+        description = "When the job directory was last read, since 1970."
+        yield GaugeMetricFamily("dkron_source_looked_at_timestamp_seconds", description, value=report.at / 1e9)
+        states = {name.value: float(name is report.state) for name in SourceState}
+        yield labelled_gauge("dkron_source_state", "1 for the job directory's current state.", "state", states)

@@ -222,6 +222,7 @@ class TriggerWatcher:
 
     async def run(self) -> None:
         """Scan the directory regularly, until cancelled."""
+        await self.mirror.loaded.wait()
         while True:
             self._wake.clear()
             try:

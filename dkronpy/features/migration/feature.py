@@ -10,13 +10,10 @@ from dkronpy.api.base.routing import Resource
 from dkronpy.features.feature import Feature, FeatureHost
 from dkronpy.features.migration.api.comparisons import ComparisonRoutes
 from dkronpy.features.migration.api.crontabs import CrontabRoutes
-from dkronpy.features.migration.api.cutovers import CutoverRoutes
-from dkronpy.features.migration.api.hooks import MigrationHooks
-from dkronpy.features.migration.api.refresh import RefreshRoutes
+from dkronpy.features.migration.api.cutovers import CutoverRoutes, MigrationHooks
 from dkronpy.features.migration.health import build_migration_checks
 from dkronpy.features.migration.kinds import KINDS, TAKEOVER
 from dkronpy.features.migration.service import REFRESH_PATH, MigrationService, MigrationTask
-from dkronpy.features.migration.sources.cron.pasted import read_pasted
 from dkronpy.features.migration.store.comparisons import ComparisonStore
 from dkronpy.features.migration.store.migrations import MigrationWriteHooks, MigrationWriter
 from dkronpy.features.migration.takeover import DkronTakeover
@@ -43,9 +40,8 @@ class MigrationFeature(Feature):
 
     def routes(self, context: ApiContext) -> Iterable[Resource]:
         yield CutoverRoutes(context, self.migrations)
-        yield ComparisonRoutes(context, self.comparisons)
-        yield RefreshRoutes(self.service.refresh)
-        yield CrontabRoutes(context, read_pasted)
+        yield ComparisonRoutes(context, self.comparisons, self.service.refresh)
+        yield CrontabRoutes(context)
 
     async def wait_until_ready(self) -> None:
         await self._takeover.run()

@@ -3,7 +3,7 @@ its old scheduler ("there")."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Annotated, Final
@@ -57,6 +57,8 @@ _JobNames = Annotated[QueryTexts, Alias("job")]
 @dataclass(eq=False, repr=False)
 class ComparisonRoutes(ContextResource, tag="jobs"):
     _comparisons: ComparisonStore
+    _refresh: Callable[[], Awaitable[str]]
+    """Has the leader poll the old schedulers, and returns why the comparisons may be stale, or an empty text."""
 
     @route("GET /v1/comparisons", Permission.VIEW, errors=[404, 503])
     async def comparisons(
@@ -112,6 +114,14 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         await self._comparisons.add(observations, from_file=True)
         for name in dict.fromkeys(observation.job for observation in observations):
             self._auditor.record(author_of(request), AuditAction.IMPORTED, ObjectKind.JOB, name, "old runs")
+
+    @route("POST /v1/comparisons/refresh", Permission.VIEW)
+    async def refresh_comparisons(self, request: Request) -> schemas.RefreshSchema:
+        """Have the leader ask the old schedulers now, instead of within 30 seconds.
+
+        Returns when their results are in the comparisons, or after 15 seconds. Concurrent requests share one poll."""
+        # Viewers may do this, because it only brings forward a poll that the leader makes anyway, one at a time.
+        return schemas.RefreshSchema(await self._refresh())
 
     def _require_compared(self, request: Request, name: str) -> Job:
         """Return a job that has a comparison. Raises HttpError 404."""

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Sequence, Set
-from dataclasses import dataclass
+from collections.abc import Set
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -19,11 +18,10 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs.schedules import FireSchema, describe_schedule, next_fires
 from dkronpy.api.jobs.validation import find_warnings, validate_job
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.job import Job
 from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.fields import SpecError
-from dkronpy.features.migration.model.pasted import PastedCrontab, PastedLine, PastedLines
+from dkronpy.features.migration.sources.cron.pasted import PastedCrontab, PastedLine, read_pasted
 
 _SHOWN_FIRES: Final = 3
 _LINES_PER_TURN: Final = 10
@@ -64,11 +62,7 @@ class CrontabPreviewSchema(msgspec.Struct, frozen=True):
     lines: list[CrontabLineSchema]
 
 
-@dataclass(eq=False, repr=False)
 class CrontabRoutes(ContextResource, tag="jobs"):
-    _read_crontab: Callable[[PastedCrontab, Sequence[Job]], PastedLines]
-    """Converts a crontab, given the existing jobs. Raises SpecError."""
-
     @route("POST /v1/crontab/preview", Permission.EDIT)
     async def preview_crontab(self, request: Request, pasted: _CrontabBody) -> CrontabPreviewSchema:
         """The jobs that the lines of a crontab would become, without creating them.
@@ -89,7 +83,7 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         parse_field("timezone", get_zone, pasted.timezone or "UTC")
         visibility = self._visibility_of(request)
         stored = [job.value for job in visibility.jobs.values()]
-        system, cron, question, lines = await asyncio.to_thread(self._read_crontab, pasted, stored)
+        system, cron, question, lines = await asyncio.to_thread(read_pasted, pasted, stored)
         uses = Counter(line.job.get("name") for line in lines)
         secrets = self._context.usable_secrets(request)
         rows = [

@@ -3,6 +3,7 @@ old scheduler. Until its cutover, the job here is a shadow, whose fires start no
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Annotated
@@ -11,6 +12,7 @@ import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
+from dkronpy.api.base.context import ApiHooks
 from dkronpy.api.base.parameters import InBody, WritableJob
 from dkronpy.api.base.responses import HttpError, invalid
 from dkronpy.api.base.routing import ContextResource, route
@@ -21,6 +23,7 @@ from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Time
 from dkronpy.features.migration.model.migration import Counterpart, Migration, OldScheduler
 from dkronpy.features.migration.store.migrations import MigrationWriter, get_migration, migrating_jobs, root_ancestors
+from dkronpy.storage.catalog.mirror import Mirror
 
 
 class CutoverRequestBody(Document, frozen=True, gc=False, omit_defaults=True):
@@ -160,3 +163,14 @@ class CutoverRoutes(ContextResource, tag="jobs"):
         if migration is None:
             raise HttpError(409, f"job {name!r} no longer has an old scheduler")
         return describe_migration(job, migration)
+
+
+class MigrationHooks(ApiHooks):
+    """Lets lists of jobs be filtered by whether a job has a counterpart."""
+
+    def __init__(self, mirror: Mirror) -> None:
+        self._mirror = mirror
+
+    def job_filters(self, counterpart: bool | None) -> Iterable[Callable[[Job], bool]]:
+        if counterpart is not None:
+            yield lambda job: (get_migration(self._mirror, job.name) is not None) is counterpart

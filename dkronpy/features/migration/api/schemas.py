@@ -139,6 +139,13 @@ class ComparisonDetailsSchema(ComparisonSchema, frozen=True):
     """The newest outputs that differed; null if your roles don't show output."""
 
 
+class RefreshSchema(msgspec.Struct, frozen=True):
+    """The result of polling the old schedulers."""
+
+    lacking: str
+    """Why the comparisons may not be current; empty if they are."""
+
+
 def describe_comparison(job: Job, migration: Migration | None, assessment: Assessment) -> ComparisonSchema:
     counterpart = None
     if migration is not None:

@@ -41,7 +41,7 @@ from dkronpy.features.alerts.kinds import ALARMS, SILENCES
 from dkronpy.features.alerts.metrics import AlertGauges
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.features.dsari.metrics import JobDirectoryGauges
+from dkronpy.features.dsari.feature import JobDirectoryGauges
 from dkronpy.features.dsari.model import SourceReport
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
