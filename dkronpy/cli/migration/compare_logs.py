@@ -33,11 +33,11 @@ from dkronpy.features.migration.model.migration import (
     OldScheduler,
 )
 from dkronpy.features.migration.sources.contract import load_driver
+from dkronpy.util.files.kinds import GZIP_MAGIC
 from dkronpy.util.files.text import read_bytes
 
 TARGET_REQUEST_BYTES: Final = 300_000
 _MAX_UNPACKED_BYTES: Final = 1 << 30
-_GZIP_MAGIC: Final = b"\x1f\x8b"
 
 
 def send_logs(context: CommandContext, files: Sequence[str], names: Sequence[str], *, node: str, timezone: str) -> None:
@@ -53,7 +53,7 @@ def send_logs(context: CommandContext, files: Sequence[str], names: Sequence[str
         raise UsageError(f"--node names one machine, but the records are of {', '.join(machines)}")
     if node:
         observations = [
-            _assign_to_node(node, observation) if subjects[observation.job].counterpart.is_per_machine else observation
+            observation.on_node(node) if subjects[observation.job].counterpart.is_per_machine else observation
             for observation in observations
         ]
     for problem in dict.fromkeys(observation.problem for observation in observations if observation.problem):
@@ -93,7 +93,7 @@ def _read_log(file: str, subjects: Sequence[MigratingJob], timezone: str) -> lis
     """Parse a log in the format of each scheduler that the subjects come from. Raises CommandError if none fits."""
     try:
         data = read_data(file)
-        if data.startswith(_GZIP_MAGIC):
+        if data.startswith(GZIP_MAGIC):
             with gzip.open(io.BytesIO(data)) as unpacked:
                 data = read_bytes(unpacked, _MAX_UNPACKED_BYTES)  # pyrefly: ignore
     except (OSError, EOFError, ValueError, zlib.error) as error:
@@ -112,10 +112,6 @@ def _read_log(file: str, subjects: Sequence[MigratingJob], timezone: str) -> lis
     if len(errors) == len(by_scheduler):
         raise UsageError(f"{display_name(file)} has no records of the old scheduler", errors)
     return observations
-
-
-def _assign_to_node(node: str, observation: Observation) -> Observation:
-    return replace(observation, node=node, runs=tuple(replace(run, node=node) for run in observation.runs))
 
 
 def _drop_foreign_observations(

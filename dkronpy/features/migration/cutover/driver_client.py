@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Final, TypeAlias
 
 import msgspec
@@ -60,7 +61,7 @@ class DriverClient:
             return model.DriverResponse(first.observations + second.observations, first.switched + second.switched)
         changes = request.errand in (model.DriverOperation.STOP, model.DriverOperation.RESUME)
         # A refusal promises that nothing has changed, but an earlier attempt may have stopped or resumed the old job.
-        build_response = model.build_failure_response if changes else _build_refusal
+        build_response = partial(model.build_failure_response, refused=not changes)
         try:
             return _decode_response(await self._requests.request(request.node, data, changes=changes), request)
         except migration_requests.NodeRefusedError as error:
@@ -85,16 +86,6 @@ def _decode_response(data: bytes, request: model.DriverRequest) -> model.DriverR
     return response
 
 
-def _build_refusal(request: model.DriverRequest, reason: str) -> model.DriverResponse:
-    if request.errand is model.DriverOperation.OBSERVE:
-        return model.build_failure_response(request, reason)
-    return model.DriverResponse(
-        switched=tuple(model.CutoverResult(each.job.name, refused=reason) for each in request.subjects)
-    )
-
-
 def _with_node_name(observation: model.Observation, subject: model.MigratingJob, node: str) -> model.Observation:
     """Set the observation's node name, which drivers don't know, if each machine has a scheduler of its own."""
-    if not subject.counterpart.is_per_machine:
-        return replace(observation, node="")
-    return replace(observation, node=node, runs=tuple(replace(run, node=node) for run in observation.runs))
+    return observation.on_node(node) if subject.counterpart.is_per_machine else replace(observation, node="")

@@ -5,10 +5,12 @@ the cutover time, and the other side runs the later ones."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Annotated, Final
 
 import msgspec
+from msgspec.structs import replace
 from pydantic import Field
 
 from dkronpy.core.model.job import Job
@@ -125,6 +127,10 @@ class Observation(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     problem: str = ""
     """Why the scheduler's records can't be read, and what helps."""
 
+    def on_node(self, node: str) -> Observation:
+        """Return the observation and its runs under this name for their machine."""
+        return replace(self, node=node, runs=tuple(replace(run, node=node) for run in self.runs))
+
 
 # ---- Requests to the drivers of old schedulers, and their responses.
 
@@ -146,6 +152,12 @@ class MigratingJob(msgspec.Struct, frozen=True):
     job: Job
     counterpart: Counterpart
     since: TimeNs
+
+    def observation(self, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timezone: str = "") -> Observation:
+        """Return the requested part of the runs, given that the old scheduler's records cover (since, until]."""
+        since = max(self.since, since)
+        within = sorted((run for run in runs if since < run.started <= until), key=lambda run: run.started)
+        return Observation(self.job.name, since, max(since, until), tuple(within), timezone=timezone)
 
 
 class DriverRequest(msgspec.Struct, frozen=True):
@@ -179,9 +191,11 @@ class DriverResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     switched: tuple[CutoverResult, ...] = ()
 
 
-def build_failure_response(request: DriverRequest, reason: str) -> DriverResponse:
-    """Return the response that stands in for a request whose outcome is unknown."""
+def build_failure_response(request: DriverRequest, reason: str, *, refused: bool = False) -> DriverResponse:
+    """Return the response that stands in for a request that was `refused`, or whose outcome is unknown."""
     names = [subject.job.name for subject in request.subjects]
     if request.errand is DriverOperation.OBSERVE:
         return DriverResponse(tuple(Observation(name, node=request.node, problem=reason) for name in names))
+    if refused:
+        return DriverResponse(switched=tuple(CutoverResult(name, refused=reason) for name in names))
     return DriverResponse(switched=tuple(CutoverResult(name, waiting=reason) for name in names))

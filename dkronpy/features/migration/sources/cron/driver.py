@@ -52,9 +52,8 @@ class CronDriver(SchedulerDriver):
                     for node in subject.counterpart.nodes
                     if logs.short_host_name(node) == logs.short_host_name(host)
                 )
-                node = next(named, host)
-                job_runs = [replace(logged.run, node=node) for logged in runs.for_line(line)]
-                observations.append(replace(_build_observation(subject, log, job_runs), node=node))
+                job_runs = [logged.run for logged in runs.for_line(line)]
+                observations.append(subject.observation(log.since, log.until, job_runs).on_node(next(named, host)))
         return observations
 
     def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
@@ -73,12 +72,6 @@ def _imported_line(subject: MigratingJob, timezone: str) -> CronLine:
     return CronLine(
         counterpart.user, counterpart.name, counterpart.schedule, timezone, crontabs.imported_cron_kind(subject)
     )
-
-
-def _build_observation(subject: MigratingJob, log: logs.CronLog, runs: Sequence[OldRun]) -> Observation:
-    since = max(subject.since, log.since)
-    until = max(since, log.until)
-    return Observation(subject.job.name, since, until, tuple(run for run in runs if since < run.started <= until))
 
 
 class _LocalCron:
@@ -144,7 +137,7 @@ class _LocalCron:
         if unlogged is not None:
             log = log._replace(until=min(log.until, unlogged - 1))
         job_runs = [replace(run, running=self._is_running(run, pid)) for run, pid in runs.for_line(line)]
-        return replace(_build_observation(subject, log, job_runs), timezone=line.timezone)
+        return subject.observation(log.since, log.until, job_runs, line.timezone)
 
     # ---- Runs in flight.
 

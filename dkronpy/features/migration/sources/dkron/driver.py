@@ -43,9 +43,8 @@ class DkronDriver(SchedulerDriver):
                 if (name := subject.counterpart.name) in saved:
                     job = {"name": name, "executor": subject.job.executor, "processors": subject.job.processors}
                     past = collect_runs(saved[name], job, now=end)
-                    since = max(subject.since, past.since)
-                    until = max(since, end - _MAX_START_DELAY_NS, *(each.run.started for each in past.runs))
-                    observations.append(Observation(subject.job.name, since, until, past.between(since, until)))
+                    until = max(past.since, end - _MAX_START_DELAY_NS, *(each.run.started for each in past.runs))
+                    observations.append(subject.observation(past.since, until, (each.run for each in past.runs)))
         except ValueError as error:
             expected = 'the answer to GET /v1/jobs/JOB/executions, or several as {"JOB": [execution, …]}'
             raise ValueError(f"{error}. It should be {expected}") from error
@@ -118,11 +117,11 @@ def _observe(cluster: OldClusterClient, subjects: Sequence[MigratingJob]) -> lis
             past = cluster.read_runs(old_job, since - _MAX_START_DELAY_NS, output=True)
             since = max(since, past.since)
             end = min([until, *(group - 1 for group in past.waiting)])
-            runs = past.between(since, end)
+            runs = [each.run for each in past.runs]
         # Dkron ignores the job's time zone for named schedules such as @daily.
         named = not is_dkronpy_job(old_job) and str(old_job.get("schedule")).startswith("@")
         timezone = "" if named else old_job.get("timezone") or zone
-        observations.append(Observation(name, since, max(since, end), runs, timezone=timezone))
+        observations.append(subject.observation(since, end, runs, timezone))
     return observations
 
 

@@ -54,11 +54,6 @@ class PastRuns(NamedTuple):
     def newest_group(self) -> TimeNs:
         return self.runs[-1].group if self.runs else 0
 
-    def between(self, since: TimeNs, until: TimeNs) -> tuple[OldRun, ...]:
-        """Return the runs that started in (since, until], in that order."""
-        runs = (each.run for each in self.runs if since < each.run.started <= until)
-        return tuple(sorted(runs, key=lambda run: run.started))
-
 
 def collect_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bool | None = None) -> PastRuns:
     """Return the runs among a job's executions. `job` needs only its name; `more` is whether there are older

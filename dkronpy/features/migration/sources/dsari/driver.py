@@ -118,10 +118,9 @@ class _RecordedRuns:
             self.newest = runs.last_finished
 
     def observation(self, subject: MigratingJob, until: TimeNs, data_dir: Path | None) -> Observation:
-        runs = sorted(self.jobs.get(subject.counterpart.name, ()), key=lambda run: run.started)
+        runs = self.jobs.get(subject.counterpart.name, ())
         within = (run for run in runs if run.trigger_type == "schedule" and subject.since < run.started <= until)
-        old = tuple(_to_old_run(run, data_dir) for run in within)
-        return Observation(subject.job.name, subject.since, max(subject.since, until), old)
+        return subject.observation(subject.since, until, (_to_old_run(run, data_dir) for run in within))
 
 
 def _to_old_run(run: DsariRun, data_dir: Path | None) -> OldRun:

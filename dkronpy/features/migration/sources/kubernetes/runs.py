@@ -170,8 +170,7 @@ def build_observation(subject: MigratingJob, cron_job: CronJob, jobs: Sequence[B
         fires = cron_job.fires(since, len(runs) + 1)
         if fires is None or {fire for fire in fires if fire <= deleted_until} - {run.fire for run in runs}:
             since = deleted_until
-    within = sorted((run for run in runs if since < run.started <= until), key=lambda run: run.started)
-    return Observation(subject.job.name, since, max(since, until), tuple(within), timezone=cron_job.zone)
+    return subject.observation(since, until, runs, cron_job.zone)
 
 
 def _find_cleanup_horizon(cron_job: CronJob, jobs: Sequence[BatchJob], now: TimeNs) -> TimeNs:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -21,7 +21,7 @@ from dkronpy.core.schedule.base import ShiftedSchedule
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.features.migration.model.migration import Counterpart, CutoverResult, MigratingJob, Observation, OldRun
+from dkronpy.features.migration.model.migration import Counterpart, CutoverResult, MigratingJob, Observation
 from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.journal import JournalEntry, JournalError, parse_journal
 from dkronpy.features.migration.sources.systemd.oncalendar import parse_on_calendar
@@ -85,7 +85,7 @@ def _observe(subject: MigratingJob) -> Observation:
     if running and log.runs and log.runs[-1].finished is None:
         log.runs[-1] = replace(log.runs[-1], running=True)
     runs = log.scheduled_runs(timing, since - timing.max_start_delay, active=timer.is_active)
-    return _to_observation(name, since, until, runs, timing)
+    return subject.observation(since, until, runs, _common_zone(timing))
 
 
 def _observe_entries(subject: MigratingJob, entries: Sequence[JournalEntry], zone: str) -> Observation | None:
@@ -102,7 +102,7 @@ def _observe_entries(subject: MigratingJob, entries: Sequence[JournalEntry], zon
         return None
     log = TimerLog.from_entries(unit_entries, counterpart.name, user=user)
     runs = log.scheduled_runs(timing, entries[0].time - timing.max_start_delay, active=True)
-    return _to_observation(name, max(subject.since, entries[0].time - 1), entries[-1].time, runs, timing)
+    return subject.observation(entries[0].time - 1, entries[-1].time, runs, _common_zone(timing))
 
 
 def _imported_timing(counterpart: Counterpart, zone: str) -> TimerTiming:
@@ -116,10 +116,9 @@ def _imported_timing(counterpart: Counterpart, zone: str) -> TimerTiming:
     return TimerTiming(settings["Unit"], calendars, zone, delay, relative, persistent)
 
 
-def _to_observation(job: str, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timing: TimerTiming) -> Observation:
+def _common_zone(timing: TimerTiming) -> str:
     zones = {calendar.zone or timing.zone for calendar in timing.calendars}
-    within = tuple(run for run in runs if since < run.started <= until)
-    return Observation(job, since, max(since, until), within, timezone=zones.pop() if len(zones) == 1 else "")
+    return zones.pop() if len(zones) == 1 else ""
 
 
 # ---- Stops and resumes a timer.
