@@ -16,7 +16,7 @@ from typing import Any, Final, cast
 
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.dsari.values import DsariConfigError, DsariProblem
-from dkronpy.util.files.documents import VerbatimFloat, parse_single_document
+from dkronpy.util.files.documents import map_floats, parse_single_document
 from dkronpy.util.files.text import FormatError, decode_text, read_bytes
 
 _FORMAT_VERSION: Final = b"4"
@@ -188,7 +188,7 @@ def _parse_file(path: Path, content: bytes) -> dict[str, Any]:
     text = decode_text(content)
     if not text.strip():
         raise FormatError("is empty: write {} or delete it")
-    value = _keep_number_spelling(parse_single_document(text, path.suffix))
+    value = map_floats(parse_single_document(text, path.suffix), _keep_spelling)
     # Unlike JSON, a half-written YAML file is often still valid, and would remove the jobs in its missing part.
     ends_at_block = len(content) % _WRITE_BLOCK_BYTES == 0
     if path.suffix != ".json" and ends_at_block and not content.endswith((b"\n", b"\r", b"\0")):
@@ -200,15 +200,9 @@ def _parse_file(path: Path, content: bytes) -> dict[str, Any]:
     return value
 
 
-def _keep_number_spelling(value: object) -> object:
-    """Return the value with each number that Python would write differently, such as 1.10, as text."""
-    if isinstance(value, dict):
-        return {key: _keep_number_spelling(part) for key, part in cast("dict[str, object]", value).items()}
-    if isinstance(value, list):
-        return [_keep_number_spelling(part) for part in cast("list[object]", value)]
-    if isinstance(value, VerbatimFloat):
-        return float(value) if repr(float(value)) == str(value) else str(value)
-    return value
+def _keep_spelling(number: float) -> float | str:
+    """Return a number as text if Python would write it differently, such as 1.10."""
+    return float(number) if repr(float(number)) == str(number) else str(number)
 
 
 def _merge(values: dict[str, Any], later: dict[str, Any]) -> None:

@@ -102,11 +102,16 @@ def parse_single_document(text: str, suffix: str = "") -> Any:
 
 def floats_to_text(value: Any) -> Any:
     """Return a value in which numbers with a fraction are texts, as they were written: 1.10."""
+    return map_floats(value, str)
+
+
+def map_floats(value: Any, convert: Callable[[float], object]) -> Any:
+    """Return a deep copy of a value, with `convert` applied to each number with a fraction."""
     if isinstance(value, dict):
-        return {key: floats_to_text(part) for key, part in cast("dict[str, Any]", value).items()}
+        return {key: map_floats(part, convert) for key, part in cast("dict[str, Any]", value).items()}
     if isinstance(value, list):
-        return [floats_to_text(part) for part in cast("list[Any]", value)]
-    return str(value) if isinstance(value, float) else value
+        return [map_floats(part, convert) for part in cast("list[Any]", value)]
+    return convert(value) if isinstance(value, float) else value
 
 
 def _depth_error() -> FormatError:
@@ -291,13 +296,7 @@ class _YamlBuilder:
         self._value_count += size
         if self._aliased_count > MAX_ALIASED_VALUES:
             raise FormatError(f"aliases repeat more than {MAX_ALIASED_VALUES:,} values: write fewer")
-        return _deep_copy(value)
-
-
-def _deep_copy(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _deep_copy(part) for key, part in cast("dict[Any, Any]", value).items()}
-    return [_deep_copy(part) for part in cast("list[Any]", value)] if isinstance(value, list) else value
+        return map_floats(value, lambda number: number)
 
 
 def _build_scalar(event: Any) -> Any:

@@ -67,7 +67,7 @@ def reloading_context(peer: str, files: TlsFiles) -> ssl.SSLContext:
     """Return a context in which each new connection uses the current content of the files. Raises UnusableTlsFileError
     if they can't be used now."""
     context = _ReloadingContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.reloader = _ContextReloader(peer, files)
+    context.follow_files(peer, files)
     return context
 
 
@@ -86,10 +86,10 @@ def explain_connection_error(error: OSError) -> str:
             return error.strerror or str(error) or type(error).__name__
 
 
-class _ContextReloader:
-    """Holds the context for the newest usable version of the files."""
+class _ReloadingContext(ssl.SSLContext):
+    """Passes each new connection to the context for the newest usable version of the files."""
 
-    def __init__(self, peer: str, files: TlsFiles) -> None:
+    def follow_files(self, peer: str, files: TlsFiles) -> None:
         self._peer = peer
         self._files = files
         self._current_versions = StallSafeReader(f"the files for TLS with {peer}", self._file_versions)
@@ -97,7 +97,7 @@ class _ContextReloader:
         self._context = client_context(peer, files)
         self._has_warned = False
 
-    def context(self) -> ssl.SSLContext:
+    def _current_context(self) -> ssl.SSLContext:
         """Read the files again if they have changed. As long as they can't be used, return the previous context."""
         versions = self._current_versions()
         if versions != self._loaded_versions:
@@ -116,15 +116,9 @@ class _ContextReloader:
     def _file_versions(self) -> list[FileVersion]:
         return [None if file is None else file_version(file) for file in self._files]
 
-
-class _ReloadingContext(ssl.SSLContext):
-    """Passes each new connection to the context that is made from the current files."""
-
-    reloader: _ContextReloader
-
     def wrap_bio(self, *args: Any, **kwargs: Any) -> ssl.SSLObject:
         """Wrap a connection of asyncio, which uses memory buffers instead of a socket."""
-        return self.reloader.context().wrap_bio(*args, **kwargs)
+        return self._current_context().wrap_bio(*args, **kwargs)
 
     def wrap_socket(self, *args: Any, **kwargs: Any) -> ssl.SSLSocket:
-        return self.reloader.context().wrap_socket(*args, **kwargs)
+        return self._current_context().wrap_socket(*args, **kwargs)

@@ -95,11 +95,13 @@ def parse_times(text: str, cron: CronKind = CronKind.VIXIE) -> CrontabTimes:
         raise ValueError(f"{text} is unknown: use one of {', '.join((*_NAMED_SCHEDULES, REBOOT_SCHEDULE))}")
     texts = _NAMED_SCHEDULES.get(text, text).split()
     if cron is CronKind.BUSYBOX:
-        return _busybox_times(texts)
-    parsed = [_parse_field(part, field) for part, field in zip(texts, _TIME_FIELDS, strict=True)]
-    translated = [_translate_field(*field_parts) for field_parts in zip(texts, _TIME_FIELDS, parsed, strict=True)]
+        parsed, translated = _busybox_fields(texts)
+    else:
+        parsed = [_parse_field(part, field) for part, field in zip(texts, _TIME_FIELDS, strict=True)]
+        translated = [_translate_field(*field_parts) for field_parts in zip(texts, _TIME_FIELDS, parsed, strict=True)]
+    meaning = "is what it means to BusyBox's crond" if cron is CronKind.BUSYBOX else "means the same"
     rewritten = tuple(
-        f"{field.name} {old!r} becomes {new!r}, which means the same"
+        f"{field.name} {old!r} becomes {new!r}, which {meaning}"
         for old, new, field in zip(texts, translated, _TIME_FIELDS, strict=True)
         if old != new and _RANDOM_MARKER not in old
     )
@@ -170,7 +172,7 @@ def _translate_field(text: str, field: CronField, parsed: CrontabField) -> str:
     return f"*/{field.high},{values}" if parsed.star and field in (DAY_OF_MONTH_FIELD, WEEKDAY_FIELD) else values
 
 
-def _busybox_times(texts: list[str]) -> CrontabTimes:
+def _busybox_fields(texts: list[str]) -> tuple[list[CrontabField], list[str]]:
     """Read five fields as BusyBox's crond does. A day must match one of its fields, unless that has all values."""
     numbers = [_busybox_numbers(part, field) for part, field in zip(texts, _TIME_FIELDS, strict=True)]
     parsed: list[CrontabField] = []
@@ -185,12 +187,7 @@ def _busybox_times(texts: list[str]) -> CrontabTimes:
             translated.append("*" if has_all else values.as_list())
         else:
             translated.append(_translate_field(text, field, values))
-    rewritten = tuple(
-        f"{field.name} {old!r} becomes {new!r}, which is what it means to BusyBox's crond"
-        for old, new, field in zip(texts, translated, _TIME_FIELDS, strict=True)
-        if old != new
-    )
-    return CrontabTimes(" ".join(translated), rewritten, False, tuple(parsed))
+    return parsed, translated
 
 
 def _busybox_size(field: CronField) -> int:
