@@ -175,7 +175,8 @@ class CertificateReloader(Generic[_CertificatesT]):
 
     def faults(self) -> list[str]:
         """Return a message for each certificate that has expired."""
-        return self._expired()
+        expired = (each for each in self._certificates.expiries if each.at <= self._now())
+        return [f"{each.description} expired on {format_utc_time(each.at)}: renew it" for each in expired]
 
     def warnings(self) -> list[str]:
         """Return the problems that will soon become faults. Subclasses may add their own."""
@@ -190,10 +191,6 @@ class CertificateReloader(Generic[_CertificatesT]):
             problem = f"the new {self._kind} certificate is invalid, the old one stays in use"
             expiring.append(f"{problem}: {self._load_error}")
         return expiring
-
-    def _expired(self) -> list[str]:
-        expired = (each for each in self._certificates.expiries if each.at <= self._now())
-        return [f"{each.description} expired on {format_utc_time(each.at)}: renew it" for each in expired]
 
     async def watch(self) -> None:
         """Use new files, and warn before certificates expire, until cancelled."""
@@ -225,7 +222,7 @@ class CertificateReloader(Generic[_CertificatesT]):
 
     def log_problems(self) -> None:
         """Log faults and warnings when they change, and once a day."""
-        expired = self._expired()
+        expired = self.faults()
         warnings = self.warnings()
         if [*expired, *warnings] == self._logged and time.monotonic() - self._logged_at < REMINDER_INTERVAL_SECONDS:
             return
