@@ -239,6 +239,7 @@ class ServiceInstaller:
                 f"  {service_line(client, agent=False)}",
             )
             self._say("To add an agent:", f"  {service_line(client, agent=True)}")
+            self._say("Where dkron is not installed yet, write pipx run --spec WHEEL before the word dkron.")
         except ClientError as error:
             self._context.warn(f"to add machines, run dkron cluster join-command; just now, it failed: {error}")
 

@@ -42,7 +42,7 @@ def inspect_machine(layout: ServiceLayout) -> MachineState:
     active = [name for name in units if units[name]["ActiveState"] == "active"]
     enabled = [name for name in units if units[name]["UnitFileState"] == "enabled"]
     unit = next(iter(active + enabled), "")
-    paths = [*layout.settings.glob("dkron.*"), *layout.units.glob("dkron-*.service")]
+    paths = [*layout.settings.glob("dkron.*"), layout.settings / "tokens", *layout.units.glob("dkron-*.service")]
     paths += layout.units.glob("dkron-*.service.d/*.conf")
     outdated = False
     if active:
@@ -50,7 +50,7 @@ def inspect_machine(layout: ServiceLayout) -> MachineState:
         programs = (layout.launcher, layout.launcher.resolve())
         outdated = any(path.lstat().st_mtime > started for path in (*paths, *programs) if path.exists())
     files = {path: "" for path in (layout.settings, layout.command) if path.exists()}
-    paths += [layout.settings / CLIENT_FILE_NAME, layout.settings / "tokens"]
+    paths += [layout.settings / CLIENT_FILE_NAME]
     files |= {path: path.read_text("utf-8", "surrogateescape") for path in paths if path.is_file()}
     links = {path: path.readlink() for path in (layout.launcher, layout.command) if path.is_symlink()}
     unused = [folder for folder in layout.program.glob("releases/*") if not is_in_use(folder)]

@@ -120,7 +120,8 @@ def plan_install(
         steps.append(CopyRelease(release))
     if machine.unit not in ("", unit):
         steps += _disable_unit(machine)
-    if layout.settings not in machine.files:
+    # This also mends an existing directory: a node that can't enter it would start without its settings.
+    if not machine.unit or layout.settings not in machine.files:
         steps.append(("install", "-d", *(["-m700"] if layout.user else ["-m750", "-gdkron"]), layout.settings))
     steps += [file for file in files if machine.files.get(file.path) != file.text]
     steps += [("rm", path) for path in unwanted if path in machine.files]
