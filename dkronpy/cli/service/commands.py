@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from typing import Final
 
 from dkronpy.cli.base.agent_options import add_agent_command
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
-
-DROP_INS: Final = ("job-users", "sudo", "like-cron")
+from dkronpy.cli.service.plan import DROP_INS
 
 
 def add_commands(commands: CommandParser) -> None:

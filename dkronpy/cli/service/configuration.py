@@ -75,7 +75,8 @@ class ServiceConfiguration:
             } | self._given
         else:
             paths = [Path(str(path)) for part in ("cert", "key", "ca") if (path := self._get(f"rpc-{part}-file"))]
-            tls = load_rpc_tls(*paths) if len(paths) == 3 else None
+            optional = as_bool(self._get("rpc-tls-optional")) is True
+            tls = load_rpc_tls(*paths, optional=optional) if len(paths) == 3 else None
             grant = redeem_join_token(token, str(self._get("node-name")) or socket.gethostname(), tls)
             for name, content in grant.files.items():
                 self._add_secret_file(name, content.decode(errors="surrogateescape"))

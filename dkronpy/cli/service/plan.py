@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.cli.base.context import CLIENT_FILE_NAME
-from dkronpy.cli.service.commands import DROP_INS
 
 SERVER_UNIT: Final = "dkron-server.service"
 AGENT_UNIT: Final = "dkron-agent.service"
+DROP_INS: Final = ("job-users", "sudo", "like-cron")
 PROGRAMS: Final = {"dkron": "dkronpy.__main__", "check_dkron": "dkronpy.cli.check", "pip": "pip._internal.cli.main"}
 """The programs of a release, each with the module that has its `main`."""
 
