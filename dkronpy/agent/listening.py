@@ -10,7 +10,7 @@ from typing import Any, Final
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from dkronpy.api.auth.origin import ApiTls, HttpsFiles
+from dkronpy.api.auth.origin import ApiTls
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.metrics.gauges import CertificateGauge
 from dkronpy.cluster.rpc import tls
@@ -82,8 +82,7 @@ class NodeCertificates:
                 paths = (settings.rpc_cert_file, settings.rpc_key_file, settings.rpc_ca_file)
                 self.rpc = tls.load_rpc_tls(*paths, optional=settings.rpc_tls_optional)
             if settings.server and settings.http_cert_file and settings.http_key_file:
-                files = HttpsFiles(settings.http_cert_file, settings.http_key_file, settings.http_client_ca_file)
-                self.api = ApiTls(files)
+                self.api = ApiTls(settings.http_cert_file, settings.http_key_file, settings.http_client_ca_file)
         except BadCertificateError as error:
             raise StartError(str(error)) from error
         self._configured = [certificate for certificate in (self.rpc, self.api) if certificate is not None]

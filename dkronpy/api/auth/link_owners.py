@@ -5,13 +5,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from dkronpy.api.auth.callers import Authenticator
 from dkronpy.api.auth.oidc.provider import GrantRefusedError, OidcClient, ProviderError
 from dkronpy.api.auth.oidc.users import SignedInUser
 from dkronpy.api.base.access import ANONYMOUS, ApiCaller
@@ -34,14 +35,6 @@ _DELETED_USER: Final = LinkOwner(AuthMethod.PROVIDER, "")
 """These two owners match no token and no user, so their links never work."""
 
 
-class AccessResolver(Protocol):
-    """The part of `Authenticator` that is needed here. Importing that class would be circular."""
-
-    def access_of(self, roles: Iterable[str]) -> Access: ...
-
-    def access_of_user(self, user: SignedInUser) -> Access: ...
-
-
 class JobLink(NamedTuple):
     job: str
     id: str
@@ -52,7 +45,7 @@ class JobLink(NamedTuple):
 class LinkOwners(ContextUser):
     """Decides from the current tokens, users, roles and settings whether a link still works."""
 
-    _callers: AccessResolver
+    _callers: Authenticator
 
     # ---- Who the owner is.
 

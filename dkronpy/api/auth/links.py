@@ -19,7 +19,7 @@ from dkronpy.api.base.access import author_of, caller, check_environment
 from dkronpy.api.base.describe import STRING, HtmlPage, extended_json
 from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.parameters import InBody, JobName, PathText
-from dkronpy.api.base.requests import route_pattern
+from dkronpy.api.base.requests import RUN_LINK_PATH
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import RunSchema, Timestamp, describe_run, time_or_null
@@ -31,9 +31,6 @@ from dkronpy.core.values.times import format_rfc3339
 
 log = logging.getLogger(__name__)
 
-RUN_LINK_PATH: Final = "/v1/links/{job}/{token}"
-ACKNOWLEDGE_LINK_PATH: Final = "/take/{job}/{token}"
-"""The paths that need no token. The first runs a job, and the second acknowledges a job's failure."""
 _PRIVATE_HEADERS: Final = {"Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
 PAGE_POLICY: Final = "default-src 'none'; form-action 'self'; frame-ancestors 'none'"
 PAGE_HEADERS: Final = {**_PRIVATE_HEADERS, "Content-Security-Policy": PAGE_POLICY}
@@ -194,8 +191,3 @@ def describe_link(owners: LinkOwners, job: str, id: str, link: Link, path: str |
         env=link.env,
         path=path,
     )
-
-
-def is_signed_link(request: Request) -> bool:
-    """Return whether the request uses a signed link. Such a request needs no token, and its path is a secret."""
-    return route_pattern(request) in (RUN_LINK_PATH, ACKNOWLEDGE_LINK_PATH)

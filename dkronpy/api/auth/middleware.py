@@ -11,12 +11,11 @@ from aiohttp import web
 from aiohttp.typedefs import Handler
 
 from dkronpy.api.auth.callers import Authenticator, audit_refusal
-from dkronpy.api.auth.links import is_signed_link
 from dkronpy.api.auth.origin import OriginGuard
 from dkronpy.api.base.access import ANONYMOUS_CALLER, CALLER, caller, check_access, required_permission, requires
 from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.context import ApiHooks, Services
-from dkronpy.api.base.requests import SAFE_METHODS, is_ping, route_pattern
+from dkronpy.api.base.requests import SAFE_METHODS, is_ping, is_signed_link, route_pattern
 from dkronpy.api.base.responses import EXPECTED_ERRORS, HttpError, to_problem
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.roles import Permission

@@ -18,10 +18,9 @@ from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 
-from dkronpy.api.auth.links import is_signed_link
 from dkronpy.api.auth.oidc.routes import SIGN_IN_PATHS
 from dkronpy.api.base.client_address import is_from_networks, peer_address
-from dkronpy.api.base.requests import SAFE_METHODS, is_dashboard, is_ping
+from dkronpy.api.base.requests import SAFE_METHODS, is_dashboard, is_ping, is_signed_link
 from dkronpy.api.base.responses import HttpError
 from dkronpy.cluster.config import Settings
 from dkronpy.util.loops import canonical_name, is_ip_address
@@ -193,45 +192,31 @@ class HttpsCredentials:
     expiries: tuple[CertificateExpiry, ...]
 
 
-class HttpsFiles:
-    """PEM files: the server's certificate (with any intermediate ones), its key, and the callers' authorities."""
-
-    def __init__(self, certificate: Path, key: Path, clients: Path | None = None) -> None:
-        self.certificate = PemFile("http-cert-file", certificate)
-        self.key = PemFile("http-key-file", key)
-        self.clients = None if clients is None else PemFile("http-client-ca-file", clients)
-        self._files = [file for file in (self.certificate, self.key, self.clients) if file is not None]
-
-    def __str__(self) -> str:
-        return ", ".join(map(str, self._files))
-
-    def read(self) -> list[bytes]:
-        """Return the content of the files. Raises BadCertificateError."""
-        return [file.read() for file in self._files]
-
-    def check(self) -> HttpsCredentials:
-        """Read and check the files. Raises BadCertificateError."""
-        try:
-            return _load_credentials(self)
-        except (OSError, ValueError, UnsupportedAlgorithm) as error:
-            raise BadCertificateError(f"{self} can't be used: {error}") from error
-
-
 class ApiTls(CertificateReloader[HttpsCredentials]):
     """The API's TLS context, from the newest valid files. If client authorities are configured, every caller must
     present a certificate that one of them has signed. Otherwise callers on this machine may also use plain HTTP."""
 
-    def __init__(self, files: HttpsFiles) -> None:
-        """Raises BadCertificateError."""
-        super().__init__("API", files.read, files.check)
-        self._requires_certificate = files.clients is not None
+    def __init__(self, certificate: Path, key: Path, clients: Path | None = None) -> None:
+        """Read the PEM files: the server's certificate (with any intermediate ones), its key, and the callers'
+        authorities. Raises BadCertificateError."""
+        self._certificate = PemFile("http-cert-file", certificate)
+        self._key = PemFile("http-key-file", key)
+        self._clients = None if clients is None else PemFile("http-client-ca-file", clients)
+        self._files = [file for file in (self._certificate, self._key, self._clients) if file is not None]
+        super().__init__("API", lambda: [file.read() for file in self._files], self._check_files)
+
+    def _check_files(self) -> HttpsCredentials:
+        try:
+            return _load_credentials(self._certificate, self._key, self._clients)
+        except (OSError, ValueError, UnsupportedAlgorithm) as error:
+            raise BadCertificateError(f"{', '.join(map(str, self._files))} can't be used: {error}") from error
 
     @property
     def accepting(self) -> ssl.SSLContext:
         return self._certificates.context
 
     def refusal(self, request: Request) -> Response | None:
-        if self._requires_certificate and not request.get_extra_info("peercert"):
+        if self._clients is not None and not request.get_extra_info("peercert"):
             fix = "use https://, and present one that an authority in its http-client-ca-file has signed"
             return HttpError(421, f"this server only answers callers with a certificate: {fix}").response()
         if request.secure or ((address := peer_address(request)) is not None and address.is_loopback):
@@ -240,22 +225,22 @@ class ApiTls(CertificateReloader[HttpsCredentials]):
         return HttpError(426, "this server requires TLS: write https:// instead of http://", headers=upgrade).response()
 
 
-def _load_credentials(files: HttpsFiles) -> HttpsCredentials:
-    own = files.certificate.certificates()[0]
-    check_validity_period(f"{files.certificate}: the certificate", own)
+def _load_credentials(certificate: PemFile, key: PemFile, clients: PemFile | None) -> HttpsCredentials:
+    own = certificate.certificates()[0]
+    check_validity_period(f"{certificate}: the certificate", own)
     if not _is_for_servers(own):
         fix = "make one with the extended key usage serverAuth, or with none"
-        raise BadCertificateError(f"{files.certificate} is not for servers: {fix}")
-    files.key.check_key_of(files.certificate, own)
+        raise BadCertificateError(f"{certificate} is not for servers: {fix}")
+    key.check_key_of(certificate, own)
     context = default_context(purpose=ssl.Purpose.CLIENT_AUTH)
-    context.load_cert_chain(files.certificate.path, files.key.path)
-    expiries = [CertificateExpiry("server", f"the API's certificate {files.certificate.path}", own.not_valid_after_utc)]
-    if files.clients is not None:
-        newest = max(files.clients.certificates(), key=lambda authority: authority.not_valid_after_utc)
-        check_validity_period(f"{files.clients}: the callers' authority", newest)
-        context.load_verify_locations(files.clients.path)
+    context.load_cert_chain(certificate.path, key.path)
+    expiries = [CertificateExpiry("server", f"the API's certificate {certificate.path}", own.not_valid_after_utc)]
+    if clients is not None:
+        newest = max(clients.certificates(), key=lambda authority: authority.not_valid_after_utc)
+        check_validity_period(f"{clients}: the callers' authority", newest)
+        context.load_verify_locations(clients.path)
         context.verify_mode = ssl.CERT_OPTIONAL  # a caller without one gets a readable answer: see `refusal`
-        authority = f"the authority of the API's callers, in {files.clients.path},"
+        authority = f"the authority of the API's callers, in {clients.path},"
         expiries.append(CertificateExpiry("clients", authority, newest.not_valid_after_utc))
     return HttpsCredentials(context, tuple(expiries))
 

@@ -130,8 +130,11 @@ def etag(revision: int) -> str:
     return f'"{revision}"'
 
 
-# ---- Requests that need no token: for the dashboard's files, and pings (reports of external runs).
+# ---- Requests that need no token: for the dashboard's files, signed links, and pings (reports of external runs).
 
+RUN_LINK_PATH: Final = "/v1/links/{job}/{token}"
+ACKNOWLEDGE_LINK_PATH: Final = "/take/{job}/{token}"
+"""The first link runs a job, and the second acknowledges a job's failure."""
 PING_PATH: Final = "/v1/ping/{key}"
 PING_SIGNAL_PATH: Final = f"{PING_PATH}/{{signal}}"
 REVALIDATE: Final = "no-cache"
@@ -157,6 +160,11 @@ def redirect_to_dashboard(request: web.Request) -> web.Response:
     view = path.partition("/dashboard/")[2]
     location = "../" * (path.count("/") - 1) + (f"ui/#/{view}" if view else "ui/")
     return web.Response(status=302, headers={"Location": location, "Cache-Control": REVALIDATE, "Vary": "Accept"})
+
+
+def is_signed_link(request: web.Request) -> bool:
+    """Whether the request uses a signed link. It needs no token, and its path is a secret."""
+    return route_pattern(request) in (RUN_LINK_PATH, ACKNOWLEDGE_LINK_PATH)
 
 
 def is_ping(request: web.Request) -> bool:

@@ -12,7 +12,7 @@ import pytest
 from aiohttp import web
 
 from dkronpy.api.auth.oidc import provider
-from dkronpy.api.auth.origin import HttpsFiles
+from dkronpy.api.auth.origin import ApiTls
 from dkronpy.cluster.discovery.rest import fetch
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import parse_http
@@ -142,7 +142,7 @@ async def test_nats_that_asks_for_tls_by_itself(folder, capsys):
 
 
 async def test_callers_of_the_api(folder):
-    files = HttpsFiles(folder / "server.pem", folder / "server.key", folder / "ca.pem")
+    tls = ApiTls(folder / "server.pem", folder / "server.key", folder / "ca.pem")
     caller = client_context("it", TlsFiles(folder / "ca.pem", folder / "client.pem", folder / "client.key"))
-    async with serving(files.check().context) as url:
+    async with serving(tls.accepting) as url:
         assert await get(url, caller) == ["hello"]

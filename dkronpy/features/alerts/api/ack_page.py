@@ -15,10 +15,10 @@ from urllib.parse import parse_qs
 from aiohttp.web import Request, Response
 
 from dkronpy.api.auth.callers import audit_refusal
-from dkronpy.api.auth.links import ACKNOWLEDGE_LINK_PATH, PAGE_HEADERS, PAGE_POLICY
+from dkronpy.api.auth.links import PAGE_HEADERS, PAGE_POLICY
 from dkronpy.api.base.describe import STRING, Doc, HtmlPage, MediaTypes, object_of, schema_ref
 from dkronpy.api.base.parameters import InBody, JobName, PathText
-from dkronpy.api.base.requests import URLENCODED, read_body
+from dkronpy.api.base.requests import ACKNOWLEDGE_LINK_PATH, URLENCODED, read_body
 from dkronpy.api.base.responses import PROBLEM_JSON, to_problem
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.runs.explain_words import user_name

@@ -17,7 +17,7 @@ from aiohttp.test_utils import make_mocked_request
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from dkronpy.agent.listening import listen
-from dkronpy.api.auth.origin import ApiTls, HttpsFiles
+from dkronpy.api.auth.origin import ApiTls
 from dkronpy.client import AsyncClient, Client, ClientError, Refused, Untrusted
 from dkronpy.util.tls.pem import BadCertificateError
 from tests.support.agents.api_node import api_node
@@ -41,7 +41,7 @@ def folder(tmp_path: Path) -> Path:
 
 
 def tls_of(folder: Path, *, clients: bool = False) -> ApiTls:
-    return ApiTls(HttpsFiles(folder / "server.pem", folder / "server.key", folder / "ca.pem" if clients else None))
+    return ApiTls(folder / "server.pem", folder / "server.key", folder / "ca.pem" if clients else None)
 
 
 @asynccontextmanager
@@ -191,6 +191,5 @@ def test_says_which_file_the_server_cannot_use(folder: Path) -> None:
         ("server", "gone.pem", "http-client-ca-file .*/gone.pem.* expired"),
         ("server", "server.key", "http-client-ca-file .*/server.key .* PEM"),
     ):
-        files = HttpsFiles(folder / f"{name}.pem", folder / f"{name}.key", clients and folder / clients)
         with pytest.raises(BadCertificateError, match=message):
-            ApiTls(files)
+            ApiTls(folder / f"{name}.pem", folder / f"{name}.key", clients and folder / clients)
