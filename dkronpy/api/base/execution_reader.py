@@ -74,7 +74,7 @@ class ExecutionReader:
         await self._barrier.wait(_jobs_of(query))
         until = self.deleted_jobs.until
         executions = _merge(in_flight, await self._history.find_by_external_id(id))
-        return [e for e in executions if _matches(e, query) and not _has_ended_for_deleted_job(e, until.get(e.job))]
+        return [e for e in executions if query.matches(e) and not _has_ended_for_deleted_job(e, until.get(e.job))]
 
     async def page(
         self, query: ExecutionQuery, *, limit: int, cursor: str | None = None, criteria: SearchCriteria = NO_CRITERIA
@@ -86,7 +86,7 @@ class ExecutionReader:
         await self._barrier.wait(_jobs_of(query))
         try:
             if cursor is not None:
-                seen = _cursor_sort_key(cursor)
+                seen = newest_first(decode_cursor(cursor))
                 in_flight = [execution for execution in in_flight if newest_first(execution) > seen]
             if criteria:
                 in_flight = await filter_executions(self._history, in_flight, criteria)
@@ -96,7 +96,7 @@ class ExecutionReader:
         except ValueError as error:
             raise invalid("cursor", str(error)) from None
         if stored.cursor is not None:  # later executions belong to the next pages
-            end = _cursor_sort_key(stored.cursor)
+            end = newest_first(decode_cursor(stored.cursor))
             in_flight = [execution for execution in in_flight if newest_first(execution) <= end]
         merged = _merge(in_flight, stored.executions)
         page = merged[:limit]
@@ -182,13 +182,8 @@ class ExecutionReader:
         names = _jobs_of(query)
         for runs in in_flight.values() if names is None else [in_flight[name] for name in names if name in in_flight]:
             for stored in runs.values():
-                if _matches(stored.value, query):
+                if query.matches(stored.value):
                     yield stored.value
-
-
-def _cursor_sort_key(cursor: str) -> tuple[int, int, str, str]:
-    position = decode_cursor(cursor)
-    return -position.group, -position.attempt, position.node, position.job
 
 
 def _jobs_of(query: ExecutionQuery) -> Collection[str] | None:
@@ -217,15 +212,3 @@ def _pick_newer(in_flight: Execution, stored: Execution) -> Execution:
     if stored.state.is_final and is_outdated:
         return stored
     return in_flight
-
-
-def _matches(execution: Execution, query: ExecutionQuery) -> bool:
-    return (
-        (query.job is None or execution.job == query.job)
-        and (query.jobs is None or execution.job in query.jobs)
-        and (query.group is None or execution.group == query.group)
-        and (query.states is None or execution.state in query.states)
-        and (query.node is None or execution.node == query.node)
-        and (query.since is None or execution.group >= query.since)
-        and (query.until is None or execution.group <= query.until)
-    )

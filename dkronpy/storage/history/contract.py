@@ -148,6 +148,17 @@ class ExecutionQuery(msgspec.Struct, frozen=True):
     until: TimeNs | None = None
     jobs: frozenset[str] | None = None
 
+    def matches(self, execution: Execution) -> bool:
+        return (
+            (self.job is None or execution.job == self.job)
+            and (self.jobs is None or execution.job in self.jobs)
+            and (self.group is None or execution.group == self.group)
+            and (self.states is None or execution.state in self.states)
+            and (self.node is None or execution.node == self.node)
+            and (self.since is None or execution.group >= self.since)
+            and (self.until is None or execution.group <= self.until)
+        )
+
 
 @dataclass(frozen=True, slots=True)
 class ExecutionSlice:

@@ -82,7 +82,7 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
     """Add chunks without changing stored bytes, and delete the pieces before the last `limit(job)` bytes."""
     outputs: dict[ExecutionKey, OutputSegments] = {}
     for chunk in chunks:
-        key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
+        key = chunk.key
         if chunk.data:
             outputs[key] = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, limit(chunk.job))
     # An output that starts here at offset 0 is probably new.

@@ -15,7 +15,7 @@ import msgspec
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, TimeNs
-from dkronpy.storage.history.contract import DayCount, ExecutionQuery, RetentionPolicy
+from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition, RetentionPolicy
 
 NOT_RUN_STATES = tuple(state for state in ExecutionState if not state.may_have_run)
 RAN_STATES = tuple(state for state in ExecutionState if state.may_have_run)
@@ -51,8 +51,8 @@ def split_by_job(query: ExecutionQuery) -> list[ExecutionQuery]:
     return [msgspec.structs.replace(query, job=job, jobs=None) for job in sorted(query.jobs)]
 
 
-def newest_first(execution: Execution) -> tuple[int, int, str, str]:
-    """Return the sort key that gives executions the order of a query's results."""
+def newest_first(execution: Execution | PagePosition) -> tuple[int, int, str, str]:
+    """Return the sort key that gives executions and cursors the order of a query's results."""
     return (-execution.group, -execution.attempt, execution.node, execution.job)
 
 

@@ -10,7 +10,6 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import OutputChunk
 from dkronpy.storage.history.changes import HistoryChange, WriteRuns
 from dkronpy.storage.history.contract import HistoryError, HistoryRejectedError
 from dkronpy.storage.store.contract import MAX_COMMIT_BYTES
@@ -81,14 +80,10 @@ def _decoding_error(error: Exception) -> HistoryError:
     return HistoryError(f"can't read what another server wrote to the history ({error}): upgrade this server")
 
 
-def execution_key_of(chunk: OutputChunk) -> ExecutionKey:
-    return chunk.job, chunk.group, chunk.attempt, chunk.node
-
-
 def drop_truncated_chunks(runs: WriteRuns) -> WriteRuns:
     """Return the change without the chunks that would be truncated at once: only the end of an output is kept."""
     ends: dict[ExecutionKey, int] = {}
-    chunks = [(chunk, execution_key_of(chunk), chunk.offset + len(chunk.data)) for chunk in runs.chunks if chunk.data]
+    chunks = [(chunk, chunk.key, chunk.offset + len(chunk.data)) for chunk in runs.chunks if chunk.data]
     for _, key, end in chunks:
         ends[key] = max(ends.get(key, 0), end)
     kept = [chunk for chunk, key, end in chunks if end > ends[key] - runs.limits[chunk.job]]

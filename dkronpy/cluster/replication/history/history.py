@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from dkronpy.cluster.replication.history import transfer
-from dkronpy.cluster.replication.history.entries import drop_truncated_chunks, execution_key_of
+from dkronpy.cluster.replication.history.entries import drop_truncated_chunks
 from dkronpy.cluster.replication.history.follower import LogFollower
 from dkronpy.cluster.replication.history.log import HistoryLog, delete_logs
 from dkronpy.cluster.replication.history.replica_file import ReplicaFile, ReplicaState
@@ -256,7 +256,7 @@ class ReplicatedHistory(SqliteHistory):
                 self._pruner.mark_changed([change.job])
             elif isinstance(change, WriteRuns):
                 self._pruner.mark_changed(execution.job for execution in change.executions)
-                for key in {*map(execution_key_of, change.chunks), *(execution.key for execution in change.executions)}:
+                for key in {record.key for record in (*change.chunks, *change.executions)}:
                     for listener in self._listeners:
                         listener(key)
 

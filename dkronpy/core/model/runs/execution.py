@@ -450,3 +450,7 @@ class OutputChunk(msgspec.Struct, frozen=True, gc=False):
     node: str
     offset: int
     data: bytes
+
+    @property
+    def key(self) -> tuple[str, int, int, str]:
+        return self.job, self.group, self.attempt, self.node

@@ -64,10 +64,6 @@ class _LongOutput:
         return StoredOutput(size, b"", size)
 
 
-def _key(chunk: OutputChunk) -> ExecutionKey:
-    return chunk.job, chunk.group, chunk.attempt, chunk.node
-
-
 class LongOutputBuffer:
     """Buffers long outputs in `directory`. `is_needed` returns whether an execution's processors have yet to run."""
 
@@ -82,9 +78,9 @@ class LongOutputBuffer:
     async def keep(self, chunks: Sequence[OutputChunk]) -> None:
         """Buffer each output whose beginning the history will drop when it writes `chunks`. Raises HistoryError."""
         limit = self._history.output_limit
-        keys = {_key(chunk) for chunk in chunks if chunk.offset + len(chunk.data) > limit(chunk.job)}
+        keys = {chunk.key for chunk in chunks if chunk.offset + len(chunk.data) > limit(chunk.job)}
         for key in [key for key in keys - self._lost if self._is_needed(key)]:
-            added = [chunk for chunk in chunks if _key(chunk) == key]
+            added = [chunk for chunk in chunks if chunk.key == key]
             try:
                 buffer = self._buffers.get(key) or await self._start_buffer(key, added[0].offset)
                 for chunk in added:

@@ -188,7 +188,7 @@ class StoreHistory(History):
 
     async def write_output(self, chunk: OutputChunk) -> None:
         # This bypasses `StoreHistoryWriter`, because taking over as the writer would interrupt the leader's writes.
-        key = self._keys.output((chunk.job, chunk.group, chunk.attempt, chunk.node))
+        key = self._keys.output(chunk.key)
         with self._direct_access():
             while True:
                 stored = await self._store.get(key)

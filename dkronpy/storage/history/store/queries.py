@@ -159,7 +159,7 @@ class StoreHistoryReader:
                 execution = decode_record(entry.value)
                 if execution.group < since:
                     return
-                if _matches(execution, query):
+                if query.matches(execution):
                     yield execution
 
     async def _scan_all_jobs(self, query: ExecutionQuery, limit: int, after: PagePosition | None) -> _Scan:
@@ -180,7 +180,7 @@ class StoreHistoryReader:
             if not sort_keys:
                 return
             for execution in await self._fetch_records(sort_keys):
-                if _matches(execution, query):
+                if query.matches(execution):
                     yield execution
 
 
@@ -229,13 +229,3 @@ class _IndexReader:
             await self._read_page()
             total += len(self._page)
         return total
-
-
-def _matches(execution: Execution, query: ExecutionQuery) -> bool:
-    since, until = group_bounds(query)
-    return (
-        since <= execution.group <= until
-        and (query.jobs is None or execution.job in query.jobs)
-        and (query.states is None or execution.state in query.states)
-        and (query.node is None or execution.node == query.node)
-    )

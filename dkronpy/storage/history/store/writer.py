@@ -210,13 +210,13 @@ class StoreHistoryWriter:
         assume that an output is new if its first bytes arrive."""
         first_offsets: dict[ExecutionKey, int] = {}
         for chunk in chunks:
-            first_offsets.setdefault((chunk.job, chunk.group, chunk.attempt, chunk.node), chunk.offset)
+            first_offsets.setdefault(chunk.key, chunk.offset)
         outputs = {key: self._outputs[key] for key in first_offsets if key in self._outputs}
         unread = [key for key, offset in first_offsets.items() if key not in outputs and (read_first or offset > 0)]
         stored = await self._store.get_all([self._keys.output(key) for key in unread])
         outputs |= {key: decode_output(entry.value) if entry else () for key, entry in zip(unread, stored, strict=True)}
         for chunk in chunks:
-            key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
+            key = chunk.key
             step = CommitDraft(self._keys)
             segments = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, self._output_limit)
             step.put_output(key, segments, must_be_new=key not in outputs)
