@@ -33,7 +33,6 @@ ATTEMPT_TIMEOUT_SECONDS: Final = 30.0
 RETRY_DELAYS_SECONDS: Final = (1.0, 5.0, 30.0)
 ERROR_LOG_INTERVAL_SECONDS: Final = 60.0
 
-Report = TypeVar("Report")
 Result = TypeVar("Result")
 
 
@@ -48,10 +47,8 @@ class ReportSender:
         self._unlogged = 0
         self._last_logged_at = float("-inf")
 
-    async def deliver(
-        self, execution: Execution, load: Callable[[], Awaitable[Report]], send: Callable[[Report], Awaitable[Result]]
-    ) -> Result | None:
-        """Load and send a report, with retries after a DeliveryError. Return the result, or None after giving up."""
+    async def deliver(self, execution: Execution, send: Callable[[], Awaitable[Result]]) -> Result | None:
+        """Send a report, with retries after a DeliveryError. Return the result, or None after giving up."""
         if self._waiting >= MAX_WAITING_REPORTS:
             self._give_up(execution, f"{MAX_WAITING_REPORTS} others are waiting")
             return None
@@ -61,8 +58,7 @@ class ReportSender:
                 await asyncio.sleep(wait)
                 async with self._slots:
                     try:
-                        # Loading only now keeps the output of waiting reports out of memory.
-                        result = await send(await load())
+                        result = await send()
                     except PermanentDeliveryError as error:
                         reason = str(error)
                         break

@@ -76,7 +76,7 @@ class ReportTask(TermTask):
     # ---- from the leader
 
     async def before_output(self, chunks: Sequence[OutputChunk]) -> None:
-        await self._processors.buffer_output(chunks)
+        await self._processors.long_outputs.keep(chunks)
 
     def on_execution_start(self, message: ExecutionStarted) -> None:
         settings = self._settings()
@@ -124,7 +124,7 @@ class ReportTask(TermTask):
 
     async def run(self) -> None:
         """Send reports until cancelled."""
-        with closing(self._processors):
+        with closing(self._processors.long_outputs):
             async with asyncio.TaskGroup() as group:
                 while True:
                     start, work = await self._queue.get()
@@ -171,10 +171,11 @@ class ReportTask(TermTask):
     async def _send(
         self, receivers: Iterable[str], execution: Execution, job: Job, load: Callable[[], Awaitable[DkronReport]]
     ) -> None:
-        async def send(receiver: str, report: DkronReport) -> None:
-            await send_report(receiver, report, job, self._settings(), self._mailer)
+        async def send(receiver: str) -> None:
+            # Loading only now keeps the output of waiting reports out of memory.
+            await send_report(receiver, await load(), job, self._settings(), self._mailer)
 
-        await asyncio.gather(*(self._sender(name).deliver(execution, load, partial(send, name)) for name in receivers))
+        await asyncio.gather(*(self._sender(name).deliver(execution, partial(send, name)) for name in receivers))
 
     def _sender(self, receiver: str) -> ReportSender:
         if receiver not in self._senders:

@@ -34,12 +34,11 @@ from dkronpy.features.alerts.store.silences import rebuild_silences
 from dkronpy.storage.catalog.chains import find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery
+from dkronpy.storage.history.rules import FAILED_STATES
 
 _MAX_READ_RECORDS: Final = 1000
 """How many executions, and how many audit events, are read before and after a failure."""
-_FAILED_STATES: Final = frozenset(
-    {ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.KILLED, ExecutionState.LOST, ExecutionState.MISSED}
-)
+_FAILED_STATES: Final = frozenset({*FAILED_STATES, ExecutionState.MISSED})
 
 
 class FailureFinder(ContextUser):
@@ -66,7 +65,7 @@ class FailureFinder(ContextUser):
 
     async def find_for_run(self, group: int) -> JobFailure | None:
         """Return the failure of a run; None if nothing went wrong, or the run is not on record."""
-        run, _ = await self._executions.newest(ExecutionQuery(job=self._job.name, group=group))
+        run = await self._executions.of_run(self._job.name, group)
         if not run:
             return None
         failure = JobFailure(_end_time(run), run)

@@ -4,7 +4,6 @@ formatting, links or mentions."""
 from __future__ import annotations
 
 import re
-from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterator
 from html import escape
 from typing import Final
@@ -43,20 +42,20 @@ def without_links(message: AlertMessage, links: Collection[MessageLink]) -> Aler
     return replace(message, sections=tuple(sections))
 
 
-class ChatMarkup(ABC):
-    """The markup language of a chat service. Callers lay out a section's table (`facts`) themselves."""
+class Markdown:
+    """The markup of most chat services, and the base of dialects. Callers lay out a section's table (`facts`)."""
 
     bold = "**"
     bullet = "-"
 
-    @abstractmethod
-    def escape(self, line: str) -> str: ...
+    def escape(self, line: str) -> str:
+        return re.sub(r"[\\`*_~|\[\]<>]|^[#+-]", r"\\\g<0>", line)
 
-    @abstractmethod
-    def format_code(self, lines: str) -> str: ...
+    def format_code(self, lines: str) -> str:
+        return f"```\n{lines}\n```"
 
-    @abstractmethod
-    def format_link(self, link: MessageLink) -> str: ...
+    def format_link(self, link: MessageLink) -> str:
+        return f"[{link.text}]({link.url.replace('(', '%28').replace(')', '%29')})"
 
     def format_line(self, text: str) -> str:
         return self.escape(defuse_markup(to_paragraph(text)))
@@ -84,7 +83,7 @@ def escape_for_slack(text: str) -> str:
     return escape(text, quote=False)
 
 
-class SlackMarkup(ChatMarkup):
+class SlackMarkup(Markdown):
     """Slack's markup language, mrkdwn."""
 
     bold = "*"
@@ -98,17 +97,6 @@ class SlackMarkup(ChatMarkup):
 
     def format_link(self, link: MessageLink) -> str:
         return f"<{escape_for_slack(link.url)}|{escape_for_slack(link.text)}>"
-
-
-class Markdown(ChatMarkup):
-    def escape(self, line: str) -> str:
-        return re.sub(r"[\\`*_~|\[\]<>]|^[#+-]", r"\\\g<0>", line)
-
-    def format_code(self, lines: str) -> str:
-        return f"```\n{lines}\n```"
-
-    def format_link(self, link: MessageLink) -> str:
-        return f"[{link.text}]({link.url.replace('(', '%28').replace(')', '%29')})"
 
 
 def _without_fences(text: str) -> str:

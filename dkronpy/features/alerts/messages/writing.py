@@ -9,13 +9,14 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from dkronpy.api.base.schemas import time_or_null
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL, DurationTrend, Flapping, NotificationReason, OutageKind
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.missing_nodes import join_names_with_verb
 from dkronpy.core.schedule.wording import format_span, job_time_formatter
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.messages import message
 from dkronpy.features.alerts.messages.details import job_sections, job_url, summarize_notes
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts, common_topic
@@ -181,7 +182,7 @@ def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
         "cause": outage.cause,
         "away_node": outage.node,
         "since": format_rfc3339(outage.since),
-        "ended_at": _format_time(outage.ended),
+        "ended_at": time_or_null(outage.ended),
         "count": outage.count,
         "flapping": None if subject.flapping is None else _flapping_json(subject.flapping),
         "trend": None if subject.trend is None else _trend_json(subject.trend),
@@ -199,7 +200,7 @@ def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
 def _flapping_json(flapping: Flapping) -> dict[str, Any]:
     return {
         "since": format_rfc3339(flapping.since),
-        "ended_at": _format_time(flapping.ended),
+        "ended_at": time_or_null(flapping.ended),
         "failures": flapping.failures,
         "runs": flapping.runs,
     }
@@ -220,11 +221,7 @@ def _execution_json(execution: Execution) -> dict[str, Any]:
         "reason": execution.reason,
         "error": execution.error,
         "exit_code": execution.exit_code,
-        "fire_time": _format_time(execution.fire),
-        "started_at": _format_time(execution.started),
-        "finished_at": _format_time(execution.finished),
+        "fire_time": time_or_null(execution.fire),
+        "started_at": time_or_null(execution.started),
+        "finished_at": time_or_null(execution.finished),
     }
-
-
-def _format_time(time: TimeNs | None) -> str | None:
-    return format_rfc3339(time) if time else None

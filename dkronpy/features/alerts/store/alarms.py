@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.values.units import TimeNs
@@ -27,22 +25,14 @@ class AlarmWriter(Writer):
         """Store an alarm, unless an open alarm with this name already exists."""
         await self._update(ALARMS, name, lambda old: alarm if old is None or old.ended else old)
 
-    async def take_over(self, name: str, by: str) -> None:
-        """Make the server `by` responsible for ending the alarm, because the server that raised it is gone."""
-        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, by=by))
-
-    async def update_text(self, name: str, text: str) -> None:
-        """Bring the text of an alarm up to date. Nobody is notified of that."""
-        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, text=text))
+    async def amend(self, name: str, **fields: str | TimeNs) -> None:
+        """Change fields of an alarm that is open. Nobody is notified of a new text, or of a new responsible server."""
+        await self._update(ALARMS, name, lambda old: old if old is None or old.ended else replace(old, **fields))
 
     async def end(self, name: str, text: str = "") -> None:
         """Record that the fault is over. A non-empty `text` of one sentence replaces the alarm's text and title."""
         fields = {"text": text, "title": text} if text else {}
-        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, **fields, ended=self._now()))
-
-    async def _change(self, name: str, change: Callable[[Alarm], Alarm]) -> None:
-        """Change an alarm that is open."""
-        await self._update(ALARMS, name, lambda old: old if old is None or old.ended else change(old))
+        await self.amend(name, **fields, ended=self._now())
 
     async def record_single_node_jobs(self, created: TimeNs) -> None:
         """Record that the jobs created up to this time have been in a cluster of one node."""

@@ -109,9 +109,9 @@ class AlarmReconciler:
             alarm = Alarm(fault.text, since, self.server_name, fault.node, title=fault.title)
             await self._write(self.alarms.raise_alarm(name, alarm))
         elif raised.by != self.server_name and raised.by not in self.live_nodes():
-            await self._write(self.alarms.take_over(name, self.server_name))
+            await self._write(self.alarms.amend(name, by=self.server_name))
         elif fault.updates_alarm and raised.text != fault.text:
-            await self._write(self.alarms.update_text(name, fault.text))
+            await self._write(self.alarms.amend(name, text=fault.text))
 
     async def _write(self, writing: Coroutine[Any, Any, None]) -> None:
         try:

@@ -18,7 +18,7 @@ from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 from dkronpy.storage.catalog.mirror import RecordChange
 from dkronpy.storage.history.contract import ExecutionQuery
-from dkronpy.storage.history.rules import is_deleted_until
+from dkronpy.storage.history.rules import FAILED_STATES, is_deleted_until
 
 MINUTES_PER_DAY: Final = 1440
 _RING_MINUTES: Final = MINUTES_PER_DAY + 5
@@ -28,9 +28,7 @@ MAX_PROBLEM_JOBS: Final = 200
 _MAX_READ_EXECUTIONS: Final = 10_000
 """The most executions that are read from the history. More would hardly change the result."""
 _PAGE_EXECUTIONS: Final = 1000
-PROBLEM_STATES: Final = frozenset(
-    {ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.KILLED, ExecutionState.LOST, ExecutionState.MISSED}
-)
+PROBLEM_STATES: Final = frozenset({*FAILED_STATES, ExecutionState.MISSED})
 
 
 class MinuteTally(msgspec.Struct, gc=False):

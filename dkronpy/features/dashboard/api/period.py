@@ -47,9 +47,7 @@ log = logging.getLogger(__name__)
 MAX_LISTED_JOBS: Final = 50
 _MAX_READ_FAILURES: Final = 2000
 _PAGE_SUCCESSES: Final = 1000
-_FAILED_STATES: Final = frozenset(
-    {ExecutionState.FAILED, ExecutionState.TIMED_OUT, ExecutionState.LOST, ExecutionState.MISSED}
-)
+_FAILED_STATES: Final = RESULT_STATES["failed"] | RESULT_STATES["missed"]
 _MAX_RETRY_CHECKS: Final = 5
 """How many of a job's failed executions are looked at to find one that was not retried."""
 _UNSUCCESSFUL_STATES: Final = frozenset(ExecutionState) - {ExecutionState.SUCCESS}

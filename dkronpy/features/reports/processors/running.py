@@ -82,22 +82,17 @@ class ProcessorRunner:
     """Returns whether an execution's processors have yet to run."""
 
     def __post_init__(self) -> None:
-        self._long_outputs = LongOutputBuffer(self._history, self._settings().data_dir, self._is_needed)
-        self.buffer_output = self._long_outputs.keep
-        """The leader must call this with all output before the history writes it."""
+        self.long_outputs = LongOutputBuffer(self._history, self._settings().data_dir, self._is_needed)
+        """The leader must pass all output to this before the history writes it, and close it at the end."""
         self._mailer = Mailer()
         self._warned: dict[tuple[str, str], TimeNs] = {}
         """The job version (`since`) for which invalid options were last logged, by job and processor."""
 
-    def close(self) -> None:
-        """Delete the outputs that are left."""
-        self._long_outputs.close()
-
     async def run(self, job: Job, execution: Execution) -> None:
         """Run all processors of an execution. If any of them fails permanently, the history keeps the output."""
-        result = ProcessorInput(job, execution, self._history, self._settings(), self._long_outputs)
+        result = ProcessorInput(job, execution, self._history, self._settings(), self.long_outputs)
         notes = await asyncio.gather(*(self._run(name, result) for name in job.processors))
-        self._long_outputs.forget(execution.key)
+        self.long_outputs.forget(execution.key)
         if any(notes) and None not in notes:
             text = "\n".join(filter(None, notes)).encode()
             try:
@@ -118,12 +113,8 @@ class ProcessorRunner:
         sends_message = isinstance(processor, processors.EmailProcessorConfig | processors.SlackProcessorConfig)
         if sends_message and result.execution.success and not processor.on_success:
             return ""
-
-        async def load() -> ProcessorInput:
-            return result
-
         # There is no overall timeout, because a long output takes time. Each processor limits its own steps.
-        return await self._sender(name).deliver(result.execution, load, partial(self._process, processor))
+        return await self._sender(name).deliver(result.execution, partial(self._process, processor, result))
 
     async def _process(self, processor: processors.ProcessorConfig, result: ProcessorInput) -> str:
         """Raises DeliveryError."""

@@ -70,7 +70,7 @@ class Server:
             for start in range(first, len(output), 100_000)
         ]
         for piece in pieces:
-            await self._processors.buffer_output([piece])
+            await self._processors.long_outputs.keep([piece])
             await self.history.write([], [piece])
         await self.history.write([execution], [])
         await self._processors.run(Job(name=execution.job, timezone="UTC", processors=processors), execution)
