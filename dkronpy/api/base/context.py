@@ -12,7 +12,7 @@ from aiohttp.web import Request
 from dkronpy.api.base.access import Visibility, caller, require_writable
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import ExtraFields, JobJsonCache
-from dkronpy.api.base.responses import HttpError, no_job
+from dkronpy.api.base.responses import HttpError, no_job, retry_later
 from dkronpy.api.base.schemas import ToldSchema
 from dkronpy.api.base.streams import SseStreams
 from dkronpy.cluster.config import Settings
@@ -140,6 +140,9 @@ class ApiHooks:
         """Return the channels whose rules select the job by a property that its author sets, such as its owner."""
         return ()
 
+    def check_rename(self, now: TimeNs) -> None:
+        """Raise HttpError if no job may be renamed now."""
+
     def rename_notices(self, scope: CallerScope, old: Job, new: Job) -> Iterable[str]:
         """Return what changes for a renamed job, because patterns match only one of its names."""
         return ()
@@ -265,6 +268,12 @@ class ApiContext:
         if job is None:
             raise no_job(name)
         return job
+
+    def check_not_moving(self, run: int, *jobs: str) -> None:
+        """Raise HttpError 503 while a rename may have moved only a part of a run, whose result would then be wrong."""
+        for rename in self.services.mirror.open_renames.values():
+            if run <= rename.at and rename.involves(*jobs):
+                raise retry_later("a job was renamed, and its runs are still moving to the new name")
 
 
 @dataclass(eq=False, repr=False)

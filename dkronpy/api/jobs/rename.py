@@ -15,16 +15,17 @@ from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.parameters import InBody, JobName
 from dkronpy.api.base.responses import HttpError, no_job, retry_later
 from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.jobs.validation import find_outdated_servers
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
+from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
 from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Name
 from dkronpy.util.plain_text import join_names
 
 WAIT_SECONDS: Final = 10.0
-"""How long a request waits for a deleted job to free the name, and then for the leader."""
+"""How long a request waits for an earlier rename or a deleted job to free the names, and then for the leader."""
 
 
 class RenameSpec(Document, frozen=True):
@@ -61,24 +62,33 @@ def check_rename(context: ApiContext, request: Request, old: str, new: str) -> l
         raise no_job(old)
     job = visibility.jobs[old].value
     rename = Rename(old, new, job.created)
-    if visibility.access.allows(Permission.EDIT):
-        raise_refusals(context.scope_of(visibility).refusals(job, rename.job(job)))
+    renamed = rename.job(job)
+    access = visibility.access
+    if access.allows(Permission.EDIT):
+        raise_refusals(context.scope_of(visibility).refusals(job, renamed))
+        if access.allows(Permission.OUTPUT, new, renamed) and not access.allows(Permission.OUTPUT, old, job):
+            raise_refusals([("name", f"would show you output of {old!r} that your roles hide: ask an administrator")])
         if not all(visibility.allows(Permission.EDIT, name) for name in services.mirror.dependents.get(old, ())):
             raise_refusals([("name", f"{old!r} is the parent of jobs that you may not edit: ask an administrator")])
-    servers = (one for one in services.cluster.members() if one.is_server and one.status in EXPECTED_STATUSES)
-    if outdated := [server.name for server in servers if server.predates_scripts]:
+    if outdated := find_outdated_servers(services.cluster.members(), RELEASES_UP_TO_0_3):
         raise HttpError(409, f"servers up to release 0.3.0 can't rename jobs: upgrade {join_names(outdated)} first")
+    for hooks in context.hooks:
+        hooks.check_rename(services.now())
     services.catalog.renames.check(rename)
-    return list(_find_notices(context, request, job, rename.job(job)))
+    return list(_find_notices(context, request, job, renamed))
 
 
 async def rename_job(context: ApiContext, request: Request, old: str, new: str) -> list[str]:
     """Rename a job and return the notices. Raises what `check_rename` raises, and StoreError."""
     mirror = context.services.mirror
     renames = context.services.catalog.renames
-    if new not in mirror.jobs:
-        with suppress(TimeoutError):  # The check says what the request has waited for.
-            await asyncio.wait_for(mirror.wait_until_absent(mirror.keys.state, new), WAIT_SECONDS)
+    with suppress(TimeoutError):  # The check says what the request has waited for.
+        async with asyncio.timeout(WAIT_SECONDS):
+            for id, earlier in mirror.renames_in(RenameStage.RECORDS, RenameStage.HISTORY).items():
+                if earlier.involves(old, new):
+                    await renames.wait_until_ended(id)
+            if new not in mirror.jobs:
+                await mirror.wait_until_absent(mirror.keys.state, new)
     notices = check_rename(context, request, old, new)
     id = await renames.request(Rename(old, new, mirror.jobs[old].value.created), by=author_of(request))
     try:

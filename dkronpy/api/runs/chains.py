@@ -73,7 +73,9 @@ class ChainRoutes(ContextResource, tag="executions"):
         """The chain to which a run belongs: the runs that led to it, and all steps that follow from those.
 
         Steps that the caller may not see are left out, and don't count for the chain's state."""
-        chain = await RelatedRunReader(self._context).read_chain(name, parse_run_id(id))
+        group = parse_run_id(id)
+        chain = await RelatedRunReader(self._context).read_chain(name, group)
+        self._context.check_not_moving(group, name, *(() if chain is None else chain.steps))
         if chain is None:
             raise no_run(name, id)
         visibility = self._visibility_of(request)

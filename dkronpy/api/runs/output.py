@@ -25,6 +25,7 @@ from dkronpy.core.model.runs.execution import Execution, execution_id
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.storage.catalog.mirror import RecordChange
 from dkronpy.storage.history.contract import HistoryError, StoredOutput
 
@@ -112,6 +113,8 @@ class OutputRoutes(ContextResource, tag="executions"):
             alive = True
             while alive:
                 execution = await self._executions.get(key)
+                if execution is None and find_new_name(self._mirror, key[0]):
+                    return  # Without an `end`, the client reconnects and is told the new name.
                 has_ended = execution is None or execution.state.is_final
                 before = offset
                 while (chunk := await self._read(key, offset)).data:
@@ -142,8 +145,9 @@ class OutputRoutes(ContextResource, tag="executions"):
         id = execution_id(group, attempt, node)
 
         def listen(changes: Sequence[RecordChange]) -> None:
-            if any(change.kind == "runs" and change.name == job and change.key == id for change in changes):
-                changed.set()
+            for change in changes:
+                if change.kind == "renames" or (change.kind == "runs" and change.name == job and change.key == id):
+                    changed.set()
 
         with self._catalog.feed.follow(key) as changed:
             unsubscribe = self._mirror.subscribe(listen)

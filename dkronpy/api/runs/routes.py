@@ -21,6 +21,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.run import Run
+from dkronpy.storage.catalog.job_names import find_new_name
 
 RunInPath = Annotated[str, InPath(schema_ref("RunId")), Doc("The run's `run_id`.")]
 
@@ -72,6 +73,7 @@ class RunRoutes(ContextResource, tag="executions"):
         if found is None:  # another server may just have stored it
             await self._catalog.requests.wait_for_run(name, group)
             found = await self._find(name, group)
+        self._context.check_not_moving(group, name)
         if found is None:
             raise no_run(name, id)
         tail = output_tail(limit(), len(found))
@@ -149,6 +151,8 @@ class TriggerRoutes(ContextResource, tag="jobs"):
             async with asyncio.timeout(CANCEL_TIMEOUT_SECONDS):
                 await self._mirror.wait_until_absent(self._mirror.keys.kill, key)
         except TimeoutError:
+            return respond(request, body, status=202)
+        if find_new_name(self._mirror, name):  # The request has moved to the new name.
             return respond(request, body, status=202)
         ended = await self._executions.get(key)
         if ended is None or ended.reason != Reason.CANCELLED:

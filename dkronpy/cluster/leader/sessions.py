@@ -285,7 +285,7 @@ class NodeSessions:
 
     def _key_on_node(self, key: ExecutionKey) -> ExecutionKey:
         """Return the key with the name that the job had when the run began, by which nodes know the run."""
-        return (follow_renames(reversed(self._renames), key[0], key[1]), *key[1:]) if self._renames else key
+        return (follow_renames(self._renames, key[0], key[1], backwards=True), *key[1:]) if self._renames else key
 
     def _grant_lease(self, session: NodeSession) -> None:
         """Give the node the start lease that it has asked for, if this leader may."""

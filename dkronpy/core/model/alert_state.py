@@ -36,7 +36,7 @@ class NotificationLog(msgspec.Struct, frozen=True, gc=False, omit_defaults=True)
     heard: tuple[NotifiedRecipient, ...] = ()
     trend: TimeNs = 0
     opened_as: str = ""
-    """If the job was renamed after these recipients were notified, the name by which paging services know it."""
+    """The name of the job's incident at paging services, if a rename has made it differ from the job's name."""
 
 
 class StagedNotificationLog(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -82,7 +82,7 @@ class RecordCopier(Writer):
         """The JSON of the records that may differ here, by key. None means that the other cluster lacks the record."""
 
     def next_request(self, status: model.PairingStatus) -> SyncRequest:
-        return SyncRequest(status, self.revision, RECORDS_PER_PAGE, self._needs_keys)
+        return SyncRequest(status, self.revision, RECORDS_PER_PAGE, self._needs_keys, repeats_renames=True)
 
     async def copy(self, response: SyncResponse, pairing: Versioned[Pairing]) -> CopyResult | None:
         """Write the records that differ. Return None if the copy needs another response. Raises StoreError."""
@@ -115,7 +115,7 @@ class RecordCopier(Writer):
             id = key.partition("/")[2]
             text = self._to_copy[key]
             if text is not None and id not in self._mirror.renames and (rename := kind.decode(text)).at:
-                if self._mirror.open_renames:  # An earlier one may still use one of the names.
+                if any(earlier.involves(rename.old, rename.new) for earlier in self._mirror.open_renames.values()):
                     return False
                 stage = RenameStage.REQUESTED if rename.old in self._mirror.jobs else RenameStage.ENDED
                 request = Put(kind(id), encode(replace(rename, stage=stage, at=0)))

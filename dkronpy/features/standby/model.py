@@ -58,6 +58,8 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The reason why the two clusters are not in sync, or ""."""
     missing: tuple[str, ...] = ()
     """Warnings about what this standby lacks for running the jobs after a takeover."""
+    old_standby_seen: TimeNs = 0
+    """If the standby runs release 0.3.0, the hour in which it last asked for records."""
 
     @property
     def is_dormant(self) -> bool:
@@ -96,6 +98,8 @@ class SyncRequest(msgspec.Struct, frozen=True, gc=False):
     """The approximate page size in records, or 0 for no limit."""
     keys: bool = False
     """Whether the response should list the keys of all records, so that deletions can be found."""
+    repeats_renames: bool = False
+    """Release 0.3.0 does not: it takes a renamed job for a deleted one and a new one."""
 
 
 class BackfillCancellation(msgspec.Struct, frozen=True, gc=False):

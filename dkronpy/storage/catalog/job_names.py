@@ -1,5 +1,5 @@
 """Resolves job names in the mirror, the server's in-memory copy of the store. It handles jobs that were renamed by an
-import, and names that were reused after a job was deleted."""
+import or a user, and names that were reused after a job was deleted."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.names import is_numbered_variant, to_job_name
 from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.planner.state.rename import follow_renames
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 from dkronpy.storage.history.rules import is_deleted_until
@@ -51,6 +52,22 @@ def renamed_job_hint(mirror: Mirror, name: str, can_see: Callable[[str], bool]) 
     if new_name == name or not can_see(new_name):
         return ""
     return f"the job {name!r} is called {new_name!r} here: use that name"
+
+
+# ---- Names that a rename has freed.
+
+
+def find_new_name(mirror: Mirror, name: str) -> str:
+    """Return the present name of the job that has given up `name`, or "" if there is none or the name is in use."""
+    if name in mirror.jobs or name in mirror.states:
+        return ""
+    renames = mirror.past_renames
+    for rename in reversed(renames):
+        if rename.old == name:
+            job = mirror.jobs.get(follow_renames(renames, name, rename.at))
+            if job is not None and job.value.created == rename.created:
+                return job.value.name
+    return ""
 
 
 # ---- Distinguishes the runs of a deleted job from those of a new job with the same name.

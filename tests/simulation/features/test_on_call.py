@@ -489,12 +489,32 @@ def test_the_incident_of_a_job_that_is_gone_is_closed(*, deleted: bool) -> None:
     assert ("sync" in world.store.states, world.store.silences) == (not deleted, {})
 
 
-def test_the_incident_of_a_renamed_job_is_closed_under_its_old_name() -> None:
+def renamed_while_broken() -> OnCall:
     world = escalating()
-    store, rename = world.store, Rename("sync", "copy")
+    store = world.store
+    rename = Rename("sync", "copy")
     store.jobs["copy"] = rename.job(store.jobs.pop("sync"))
     store.states["copy"] = rename.own_state(store.states.pop("sync"))
     world.take_lead()
+    return world
+
+
+def test_a_job_that_reuses_a_name_has_an_incident_of_its_own() -> None:
+    world = renamed_while_broken()
+    world.failing["copy"] = world.failing["sync"]
+    world.job("sync")
+    world.run(20 * MINUTE)
+    for name in ("copy", "sync"):
+        del world.failing[name]
+        world.run(20 * MINUTE)
+        world.take_lead()
+    assert world.news("pager") == ["sync fails", "sync fails", "copy works", "sync works"]
+    keys = [one.subjects[0].key for _, one in world.received if one.channel == "pager"]
+    assert keys[0] == keys[2] != keys[1] == keys[3]
+
+
+def test_the_incident_of_a_renamed_job_is_closed_under_its_old_name() -> None:
+    world = renamed_while_broken()
     world.run(3 * HOUR)
     world.failing["copy"] = world.failing["sync"]
     world.run(20 * MINUTE)

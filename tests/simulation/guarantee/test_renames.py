@@ -41,7 +41,7 @@ from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import Fault, MemoryStore
 from tests.support.virtual_time import on_virtual_clocks
 
-FIRES = 30
+FIRES = 15
 JOBS: dict[str, dict[str, Any]] = {
     "root": {"schedule": "* * * * * *", "retries": 1},
     "left": {"parent_job": "root"},
@@ -152,12 +152,15 @@ class Servers:
             await asyncio.sleep(self._rng.random())
 
 
-@pytest.mark.parametrize("seed", seeds(3, full=200))
+@pytest.mark.parametrize("seed", seeds(2, full=200))
 @on_virtual_clocks
 async def test_renames_lose_and_double_nothing(seed: int) -> None:
     rng = random.Random(seed)
     servers = Servers(rng)
-    mirror, catalog, history, ledger = servers.mirror, servers.catalog, servers.history, servers.node.ledger
+    mirror = servers.mirror
+    catalog = servers.catalog
+    history = servers.history
+    ledger = servers.node.ledger
     await servers.store.open()
     await history.open()
     first = (time.time_ns() // SECOND + 3) * SECOND

@@ -108,7 +108,7 @@ def _create(agent: Agent) -> None:
 
 
 def _use(agent: Agent) -> None:
-    """Leave runs, a silence, a waiting trigger and a change behind."""
+    """Leave runs, a silence, a waiting trigger, a change and a rename behind."""
     for name in ("plain", "fails", "parent", "hashed", "check", "web"):
         agent.run(name)
     counts = {"plain": 1, "fails": 2, "parent": 1, "child": 1, "both": 1, "hashed": 1, "check": 1, "web": 1}
@@ -122,6 +122,7 @@ def _use(agent: Agent) -> None:
     forked.dkron("job", "silence", "off", "--until=2036-01-01T00:00:00Z", "--reason=rebuilding", api)
     forked.dkron("job", "trigger", "plain", "--at=2036-01-01T00:00:00Z", "--env=K=V", api)
     agent.change("several", owner="changed")
+    agent.post("/v1/jobs/hashed/rename", {"name": "renamed"})
     until(lambda: b"\ndkron_groups_in_store 0" in agent.call("GET", "/metrics").body, 120, "the history has all runs")
 
 

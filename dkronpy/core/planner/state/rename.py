@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from bisect import bisect_left
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
+from operator import attrgetter
 from typing import TypeVar
 
 import msgspec
@@ -29,8 +31,8 @@ class RenameStage(StrEnum):
 
 
 class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A rename of the job that was `created` at that time. The methods return their argument with the new name in place
-    of the old one, so applying them twice does no harm."""
+    """A rename of the job that was `created` at that time. The methods that take a record return it with the new
+    name in place of the old one, so applying them twice does no harm."""
 
     old: str
     new: str
@@ -40,6 +42,9 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When the name changed, or 0 if it has not. Nodes know the runs with ids up to this time by the old name."""
     refusal: str = ""
     """Why the rename has ended without taking place."""
+
+    def involves(self, *names: str) -> bool:
+        return self.old in names or self.new in names
 
     def name(self, name: str) -> str:
         return self.new if name == self.old else name
@@ -75,7 +80,8 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Return the state of the renamed job itself, which notes the name that its open incidents have."""
         if (told := state.told) is None:
             return state
-        after, before = (replace(log, opened_as=log.opened_as or self.old) for log in (told.after, told.before))
+        after = replace(told.after, opened_as=told.after.opened_as or self.old)
+        before = replace(told.before, opened_as=told.before.opened_as or self.old)
         return replace(state, told=replace(told, after=after, before=before))
 
     def run(self, run: RunRecord) -> RunRecord:
@@ -110,12 +116,12 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return chain if renamed == chain else renamed  # Only the default object itself is left out of the JSON.
 
 
-def follow_renames(renames: Iterable[Rename], name: str, time: TimeNs) -> str:
-    """Return the present name of the job that had `name` at a time, given the renames oldest first. Given them newest
-    first, return the name that it had then.
+def follow_renames(renames: Sequence[Rename], name: str, time: TimeNs, *, backwards: bool = False) -> str:
+    """Return the present name of the job that had `name` at a time. With `backwards`, take its present name and return
+    the name that it had then. The renames are sorted oldest first.
 
     The two names are swapped, so each direction undoes the other even if a name is reused and a clock is behind."""
-    for rename in renames:
-        if time <= rename.at:
-            name = rename.old if name == rename.new else rename.name(name)
+    later = renames[bisect_left(renames, time, key=attrgetter("at")) :]
+    for rename in reversed(later) if backwards else later:
+        name = rename.old if name == rename.new else rename.name(name)
     return name

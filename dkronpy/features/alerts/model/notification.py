@@ -36,7 +36,7 @@ class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=T
     undelivered: str = ""
     """The reason why the channel `instead_of` could not be notified."""
     opened_as: str = ""
-    """The name that the job had when its incident was opened, if it has been renamed since."""
+    """The name of the job's incident, if a rename has made it differ from the job's name."""
 
     @property
     def ended(self) -> TimeNs:

@@ -52,7 +52,7 @@ class JobEvaluation:
 
     def run(self) -> None:
         known = self._load_log()
-        self._opened_as = known.opened_as if known.heard else ""
+        self._opened_as = known.opened_as if known.heard else self._name_new_incident()
         self._log = {entry.receiver: entry for entry in known.heard if self._is_entry_valid(entry.receiver)}
         for entry in self._unplanned_entries():
             old = self._log.get(entry.receiver)
@@ -79,6 +79,11 @@ class JobEvaluation:
     def is_unhealthy(self) -> bool:
         """Whether the job is broken or flapping. Urgent jobs report every recovery, so they never count as flapping."""
         return (replace(self.state, flapping=None) if self._urgent else self.state).is_broken_or_flapping
+
+    def _name_new_incident(self) -> str:
+        """Return a name for the job's next incident if a renamed job's incident may still have its name, or else ""."""
+        name = self._job.name
+        return "" if self._pending.incident_owners.get(name, name) == name else f"{name} {self._job.created}"
 
     def _load_log(self) -> NotificationLog:
         """Return the notification log. Releases up to 0.2.0 store none, but always notify all recipients."""

@@ -56,6 +56,8 @@ class PendingAlerts:
         """The jobs that are unhealthy, or that a receiver still believes to be unhealthy."""
         self.watched_jobs: set[str] = set()
         """The open jobs whose next failure needs another evaluation."""
+        self.incident_owners: dict[str, str] = {}
+        """The present names of renamed jobs, by the names of the incidents that they had open at the last `load`."""
         self.awaiting_success: set[str] = set()
         """Jobs whose next success may end a silence."""
         self._silence_index: SilenceIndex
@@ -72,6 +74,8 @@ class PendingAlerts:
         for name, state in states.items():
             if self._is_open(state) or name in self.awaiting_success:
                 self.jobs[name] = None
+                if state.told is not None and (log := state.told.log_at(self.last_batch_id)).heard and log.opened_as:
+                    self.incident_owners[log.opened_as] = name
         if self.jobs or self.alarms or self.silences:
             self._start_batch_by(now + min(self.batch_delay, _FIRST_BATCH_DELAY_NS))
 

@@ -24,6 +24,7 @@ from dkronpy.core.planner.triggers import split_import_requests
 from dkronpy.core.values.differences import FieldValues, conceal_values
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, TimeNs
+from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writing import JobError, Now, Writer, check_startable, guard_unchanged
@@ -111,16 +112,28 @@ class LeaderRequestWriter(Writer):
 
     async def kill(self, execution: ExecutionKey, *, by: str) -> None:
         """Request the end of an execution in flight. A repetition is sent again, in the name of the first."""
-        job, group, attempt, node = execution
-        audit = self._audit_callback(by, AuditAction.ENDED, ObjectKind.RUN, job, run=execution_id(group, attempt, node))
-        now = self._now()
-        await self._update(self._keys.kill, execution, lambda old: KillRecord(now, old.by if old else by), audit)
+        name, group, attempt, node = execution
+        while True:
+            name = find_new_name(self._mirror, name) or name
+            execution = (name, group, attempt, node)
+            old = self._mirror.kills.get(execution)
+            key = self._keys.kill.key(execution)
+            record = KillRecord(self._now(), old.value.by if old else by)
+            audit = self._audit(by, AuditAction.ENDED, ObjectKind.RUN, name, run=execution_id(group, attempt, node))
+            # A rename only moves the requests that were stored before it.
+            guards = [guard_unchanged(self._keys.job(name), self._mirror.jobs.get(name)), guard_unchanged(key, old)]
+            if await self._commit(guards, [Put(key, encode(record)), audit]) is not None:
+                return
 
     async def clear(self, name: str, *, by: str) -> None:
         """Request that a job's history is deleted and its counters reset. Raises JobNotFoundError."""
-        self._require_job(name)
-        audit = self._audit_callback(by, AuditAction.CLEARED, ObjectKind.JOB, name)
-        await self._update(self._keys.clear, name, lambda _: ClearHistoryRecord(self._now(), by), audit)
+        key = self._keys.clear(name)
+        while True:
+            job = self._require_job(name)
+            guards = [guard_unchanged(self._keys.job(name), job), guard_unchanged(key, self._mirror.clears.get(name))]
+            audit = self._audit(by, AuditAction.CLEARED, ObjectKind.JOB, name)
+            if await self._commit(guards, [Put(key, encode(ClearHistoryRecord(self._now(), by))), audit]) is not None:
+                return
 
 
 def _date_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
@@ -298,7 +311,9 @@ class LinkWriter(Writer):
     def find_job(self, job: str, token: str) -> str:
         """Return the present name of a link's job. Its URL and signature keep the name `job` through renames."""
         id = token.partition(".")[0]
-        return next((one.new for one in self._mirror.past_renames if id in self._mirror.links.get(one.new, ())), job)
+        if id in self._mirror.links.get(job, ()):
+            return job
+        return next((name for name, links in self._mirror.links.items() if id in links), job)
 
     def _validate_token(self, job: str, token: str, check_owner: OwnerAccessCheck) -> tuple[str, Versioned[Link]]:
         id, _, signed = token.partition(".")

@@ -20,6 +20,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress
+from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.values.units import DAY
 from dkronpy.features.dashboard.kinds import VIEWS
 from dkronpy.features.standby.copier import RecordCopier
@@ -328,3 +329,36 @@ async def test_a_cluster_without_a_leader_is_silent(regions: Regions, monkeypatc
     setback = await regions.partner.exchange(SyncRequest(STANCE))
     assert isinstance(setback, SyncFailure)
     assert setback.is_peer_down
+
+
+@pytest.mark.parametrize("fate", ["upgraded", "retired"])
+async def test_no_job_is_renamed_while_the_standby_would_delete_its_runs(regions: Regions, fate: str) -> None:
+    await regions.send("POST", "/v1/jobs", job("a"))
+    await regions.send("POST", "/v1/standby/exchange", {"stance": msgspec.to_builtins(STANCE), "after": 0})
+    async with regions.api.post("/v1/jobs/a/rename", json={"name": "b"}) as response:
+        assert (response.status, await response.text()) == (409, Mentions("0.3.0"))
+    if fate == "upgraded":
+        await regions.copy()
+    else:
+        regions.east.now = regions.east.catalog.now() + DAY
+    await regions.send("POST", "/v1/jobs/a/rename", {"name": "b"})
+
+
+async def test_a_link_works_in_a_standby_that_is_younger_than_a_rename(regions: Regions) -> None:
+    await regions.send("POST", "/v1/jobs", job("a"))
+    async with regions.api.post("/v1/jobs/a/links", json={}) as response:
+        token = (await response.json())["path"].rpartition("/")[2]
+    await regions.send("POST", "/v1/jobs/a/rename", {"name": "b"})
+    await regions.copy()
+    group = await regions.west.catalog.links.use("a", token, lambda *_: "")
+    assert list(regions.west.mirror.triggers) == [("b", group)]
+
+
+async def test_a_history_that_still_moves_does_not_hold_up_the_copy(regions: Regions) -> None:
+    west = regions.west
+    west.cluster.leader_name = None
+    await west.write(Put(west.keys.rename("1"), encode(Rename("x", "y", stage=RenameStage.HISTORY, at=1))))
+    await regions.send("POST", "/v1/jobs", job("a"))
+    await regions.send("POST", "/v1/jobs/a/rename", {"name": "b"})
+    await regions.copy()
+    assert list(west.mirror.jobs) == ["b"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
@@ -11,9 +12,11 @@ from dkronpy.api.jobs import rename as rename_module
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.storage.backup.take import take_backup
+from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.history.contract import HistoryError
-from dkronpy.storage.store.contract import Delete
+from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.agents.signed_in import SignedIn
@@ -149,3 +152,87 @@ async def test_a_backup_notices_a_rename(node: ApiNode, api: TestClient, monkeyp
     monkeypatch.setattr(node.history, "list_statistics", rename_meanwhile)
     with pytest.raises(HistoryError, match="renamed"):
         await take_backup(node.store, node.history, node.keys, [].append, backend="", now=NOW, progress=[].append)
+
+
+async def test_a_rename_does_not_reveal_output_to_its_author(signed_in: SignedIn) -> None:
+    await signed_in.role("deployer", level="editor", output=False)
+    await signed_in.role("team", level="runner", jobs=["a-*"])
+    ann = await signed_in.token("ann", "deployer", "team")
+    await signed_in.job("b-1")
+    assert "output" in await problem(await rename(ann, "b-1", "a-1"), 403)
+    await answer(rename(ann, "b-1", "b-2"))
+
+
+def rename_before_next_commit(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def commit(*arguments: Any) -> int:
+        monkeypatch.undo()
+        await answer(rename(api, "a", "b"))
+        return await node.store.commit(*arguments)
+
+    monkeypatch.setattr(node.store, "commit", commit)
+
+
+async def test_a_kill_follows_a_rename(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    await create(api, "a")
+    await node.fly(Execution("a", NOW, 1, NODE))
+    rename_before_next_commit(node, api, monkeypatch)
+    await answer(api.post(f"/v1/jobs/a/executions/{NOW}-1-{NODE}/kill"))
+    assert list(node.mirror.kills) == [("b", NOW, 1, NODE)]
+
+
+async def test_a_cancellation_follows_a_rename(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    await create(api, "a")
+    await answer(api.post("/v1/jobs/a/run", json={"at": "2030-01-01T00:00:00Z"}))
+    ((_, group),) = node.mirror.triggers
+    rename_before_next_commit(node, api, monkeypatch)
+    assert (await api.delete(f"/v1/jobs/a/triggers/{group}")).status == 202
+    assert list(node.mirror.kills) == [("b", group, 0, "")]
+
+
+async def test_clearing_notices_a_rename(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    await create(api, "a")
+    rename_before_next_commit(node, api, monkeypatch)
+    await problem(await api.delete("/v1/jobs/a/executions"), 404)
+    assert node.mirror.clears == {}
+
+
+async def test_a_stream_does_not_take_a_rename_for_the_end(node: ApiNode, api: TestClient) -> None:
+    await create(api, "a")
+    await node.fly(Execution("a", NOW, 1, NODE))
+    async with api.get(f"/v1/jobs/a/executions/{NOW}-1-{NODE}/output?follow=true") as stream:
+        await answer(rename(api, "a", "b"))
+        assert "event: end" not in await stream.text()
+
+
+async def test_a_run_has_no_result_while_its_attempts_move(node: ApiNode, api: TestClient) -> None:
+    node.cluster.leader_name = None
+    await create(api, "b")
+    await node.finish(Execution("a", NOW, 1, NODE, ExecutionState.FAILED, started=NOW, finished=NOW))
+    await node.fly(Execution("b", NOW, 2, NODE))
+    await node.fly(Execution("b", NOW + SECOND, 1, NODE))
+    await node.write(Put(node.keys.rename("1"), encode(Rename("a", "b", stage=RenameStage.HISTORY, at=NOW))))
+    for path in (f"a/runs/{NOW}", f"a/runs/{NOW}/chain", f"b/runs/{NOW}/chain"):
+        await problem(await api.get(f"/v1/jobs/{path}"), 503)
+    await answer(api.get(f"/v1/jobs/b/runs/{NOW + SECOND}"))
+
+
+async def test_a_history_that_is_down_only_delays_the_runs_and_the_next_rename(
+    node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: Any) -> None:
+        failed.set()
+        raise HistoryError("down")
+
+    failed = asyncio.Event()
+    await create(api, "a")
+    await node.finish(Execution("a", NOW, 1, NODE, ExecutionState.SUCCESS, started=NOW, finished=NOW), b"done")
+    monkeypatch.setattr(node.history, "move", fail)
+    first = asyncio.create_task(answer(rename(api, "a", "b")))
+    await failed.wait()
+    await answer(api.patch("/v1/jobs/b", json={"retries": 2}))
+    failed.clear()
+    await failed.wait()
+    monkeypatch.undo()
+    await answer(rename(api, "b", "c"))
+    await first
+    assert [run["output"] for run in await answer(api.get("/v1/jobs/c/executions"))] == ["done"]
