@@ -159,6 +159,12 @@ class ServiceInstaller:
                     raise CommandError(
                         f"{unit} doesn't start", notes=self._read_journal(unit) or error.notes
                     ) from error
+            case ("loginctl", *_):
+                try:
+                    run_program(*step)
+                except CommandError as error:
+                    fix = f"ask root to run loginctl enable-linger {os.getuid()}"
+                    raise CommandError(f"the node would end when you log out: {fix}", notes=error.notes) from error
             case _:
                 run_program(*step)
 
