@@ -68,12 +68,12 @@ def warn_of_unread_files(context: CommandContext, **pairs_by_option: Iterable[tu
     """Warn of each `NAME=@FILE` in options that read no files. A value such as `@ops` is taken to be meant as it is."""
     for option, pairs in pairs_by_option.items():
         for name, file in ((name, text[1:]) for name, text in pairs if text.startswith("@")):
-            if re.fullmatch(_FILE_NAME_PATTERN, file) or os.path.isfile(file) or is_password_name(name):
+            if re.fullmatch(_FILE_NAME_PATTERN, file) or os.path.isfile(file) or _is_password_name(name):
                 fix = f'write {name}="$(cat FILE)", or keep a password in a secret: dkron secret set --help'
                 context.warn(f"warning: --{option} {name}: no file is read, so the value keeps its @. Instead, {fix}")
 
 
-def is_password_name(name: str) -> bool:
+def _is_password_name(name: str) -> bool:
     from dkronpy.core.values.passwords import is_secret_name  # imported late, to keep commands fast
 
     return is_secret_name(name) or name.upper().rpartition("_")[2] == "PW"

@@ -48,7 +48,7 @@ def list_nodes(context: CommandContext, _arguments: Namespace) -> None:
         Column("BY", lambda member: get_drain_field(member, "by")),
         Column("LIMITS", describe_limits, drop_rank=1, min_width=30),
         Column("TAGS", describe_tags, drop_rank=2, min_width=20),
-        keys="Name statusText drained Tags",
+        keys="Name statusText drained",
     )
     context.output.print_rows(context.client.members(), listing, "No nodes.")
 

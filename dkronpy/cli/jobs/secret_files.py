@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.files import display_name, is_password_name, read_input_file, warn_of_unread_files
+from dkronpy.cli.base.files import display_name, read_input_file, warn_of_unread_files
 from dkronpy.client import ClientError, Conflict, Refused
 
 if TYPE_CHECKING:
@@ -46,12 +46,13 @@ class SecretFiles:
         """Resolve a value that begins with @. Only secrets, keys and URLs are read from files."""
         from dkronpy.core.model.names import UniqueNameGenerator
         from dkronpy.core.values.environment import secret_placeholder
+        from dkronpy.core.values.passwords import is_secret_name
 
         option = f"{flag} {name}"
         file = text[1:]
         # A literal password may begin with @, but a URL or a key can't.
         must_be_file = type == "key" or (name == "url" and type != "")
-        if not (must_be_file or type == "secret" or is_password_name(name)):
+        if not (must_be_file or type == "secret" or is_secret_name(name)):
             warn_of_unread_files(self._context, **{flag.removeprefix("--"): [(name, text)]})
             return text
         if not (must_be_file or file == "-" or file.startswith(_PATH_PREFIXES) or os.path.exists(file)):

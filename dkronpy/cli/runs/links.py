@@ -75,7 +75,7 @@ def list_links(context: CommandContext, arguments: Namespace) -> None:
         Column("DESCRIPTION", "description", drop_rank=5),
         Column("ENVIRONMENT", lambda link: format_pairs(link["env"]), drop_rank=6, min_width=20),
         Column("TYPE", "type", drop_rank=7),
-        keys="job_name id expires_at once uses used_at created_at created_by fault description owner env type",
+        keys="job_name id expires_at once uses used_at created_at created_by fault description owner",
     )
     context.output.print_rows(context.client.links(arguments.job), listing, "No links.")
 
