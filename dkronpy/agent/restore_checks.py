@@ -34,8 +34,9 @@ async def find_missing_references(store: Store, keys: Keys, settings: Settings) 
     """Return warnings about jobs that need a calendar, an alert channel, a secret or a mail server that is missing."""
     jobs_by_reference: dict[Reference, list[str]] = {}
     for name, job in (await _load_records(store, keys, keys.job)).items():
-        for reference in find_references(job.value):
-            jobs_by_reference.setdefault(reference, []).append(name)
+        if not job.value.pruned:
+            for reference in find_references(job.value):
+                jobs_by_reference.setdefault(reference, []).append(name)
     calendars = await _load_records(store, keys, keys.calendar)
     channels = await _load_records(store, keys, keys.of(CHANNELS))
     return ClusterResources(

@@ -22,6 +22,7 @@ from dkronpy.api.base.schemas import Availability, Timestamp
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.times import format_rfc3339
+from dkronpy.storage.catalog.resources import find_jobs_needing
 from dkronpy.storage.history.contract import History, HistoryError
 
 # ---- Checks whether the history is available. Only the leader writes to it, so the other servers need a check.
@@ -108,7 +109,8 @@ class HealthRoutes(ContextResource, tag="cluster"):
         issues = [*self._services.faults()]
         store, stale_since = self._store_status()
         warnings = [*self._services.warnings()]
-        if any(map(self._context.provisions.describe_missing, self._mirror.references)):
+        missing = filter(self._context.provisions.describe_missing, self._mirror.references)
+        if any(any(find_jobs_needing(self._mirror, reference)) for reference in missing):
             problem = "jobs lack a channel, a secret, a calendar or a way to mail their owners"
             warnings.append(f"{problem}: dkron status names them")
         alarms = [name for hooks in self._context.hooks for name in hooks.alarms()]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Container, Generator, Mapping, Sequence, Set
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from operator import attrgetter
 from typing import Annotated, Any, Final, Literal
@@ -46,7 +46,7 @@ from dkronpy.core.values.document import diff_documents
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.catalog.writing import EditConflictError, JobError, OwnedByDirectoryError
+from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError, OwnedByDirectoryError
 from dkronpy.storage.store.contract import StoreError
 
 _JOBS_PER_TURN: Final = 25
@@ -211,7 +211,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             if audited:
                 self._auditor.record(author_of(request), AuditAction.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
         elif plan.action == "renamed":
-            with _noting_errors(plan):
+            # A busy name is no reason to give up yet, because `rename_job` waits for it and checks again.
+            with _noting_errors(plan), suppress(NameBusyError):
                 plan.notes = check_rename(self._context, request, plan.former_name, name)
 
     async def _write(self, request: Request, plan: JobPlan) -> None:

@@ -129,15 +129,20 @@ class RequestedRenames:
         return stored and Versioned(after_renames(stored.value, self._pending), stored.revision)
 
     def add_to(self, plan: JobPlan) -> None:
-        """Raises SpecError if the request still uses a name that it gives up."""
+        """Note in a plan whether its job is renamed. Raises SpecError if the request uses a name that it gives up."""
         job = plan.job
         for parent in job.parents:
             if parent in self._pending:
                 raise SpecError([(_parents_field(job), f"{parent} is being renamed: write {self._pending[parent]}")])
-        if plan.stored is None or (former := self._former.get(job.name)) is None:
+        if plan.stored is None:
             return
-        # A rename sets `hash_id` if the job's times would move otherwise.
-        plan.job = replace(job, hash_id=job.hash_id or plan.stored.value.hash_id)
+        # A rename sets `hash_id` if the job's times would move otherwise. `renamed_from` stands for that field.
+        hash_id = plan.stored.value.hash_id
+        if (former := self._former.get(job.name)) is None:
+            if hash_id and not job.hash_id and was_renamed(self._mirror, hash_id, job.name):
+                _warn_if_times_move(plan, hash_id)
+            return
+        plan.job = replace(job, hash_id=job.hash_id or hash_id)
         if former in self._pending:
             if former in self._requested:
                 fix = "remove it, and use that name again only after the rename"
@@ -147,7 +152,15 @@ class RequestedRenames:
             plan.warn("renamed_from", f"{former} is not renamed, because {job.name} exists, too: delete one of them")
 
 
+def _warn_if_times_move(plan: JobPlan, former: str) -> None:
+    """Warn if the job, as it is defined now, would get a `hash_id` in a rename."""
+    if Rename(former, plan.job.name).job(replace(plan.job, name=former)).hash_id:
+        problem = "the job's times move, because they no longer derive from its former name"
+        plan.warn("hash_id", f"{problem}. Write hash_id: {former} to keep them, or intended: [hash_id]")
+
+
 def after_renames(job: Job, new_names: Mapping[str, str]) -> Job:
+    """Return the job with the new names for itself and its parents."""
     for name in (job.name, *job.parents):
         if name in new_names:
             job = Rename(name, new_names[name]).job(job)

@@ -162,6 +162,8 @@ class JobRoutes(ContextResource, tag="jobs"):
         amended: Notes = []
 
         def change(old: Job) -> Job:
+            if data == {"disabled": True}:  # This must also work if the job's channel or secret is missing.
+                return require_writable(request, old, msgspec.structs.replace(old, disabled=True))
             job, amended[:] = self._validate(request, self._context.scope(request), apply_job_patch(old, data), old)
             return job
 

@@ -29,7 +29,7 @@ _ADVICE: Final = {
     "diff|plan|validate|lint": "`dkron apply --dry-run` shows what files would change; --check only checks them",
     "node show|node describe|node inspect|cluster members": "`dkron node list` shows the nodes with their tags",
     "crontab|cron": "`dkron import crontab` turns a crontab into jobs",
-    "-e|job edit": "`dkron job edit JOB` opens the job in an editor. To change it without one, use `dkron apply`",
+    "-e|job edit": "`dkron job edit JOB` opens the job in an editor, or changes any field with --set FIELD=VALUE",
     "config view|config show|config get|config set": "for the cluster's settings, see dkron settings --help",
     "ui|dashboard": "every server has the dashboard, at the address that `dkron status` shows",
 }

@@ -20,6 +20,7 @@ from dkronpy.cli.jobs.details import (
     describe_parents,
     describe_placement,
     describe_script,
+    note_set,
 )
 from dkronpy.cli.jobs.schedules import build_fire_listing
 from dkronpy.client import Conflict, NotFound
@@ -142,7 +143,7 @@ def build_job_listing(now: datetime) -> Listing:
         Column("DISPLAY NAME", "displayname", drop_rank=10),
         Column("METADATA", lambda job: format_pairs(job["metadata"]), drop_rank=11, min_width=20),
         keys="name status disabled running schedule timezone next last_success last_error success_count error_count "
-        "executor check waiting missed_count last_missed shadow tags metadata owner displayname",
+        "executor check waiting missed_count last_missed shadow",
     )
 
 
@@ -212,7 +213,7 @@ def detach_job(context: CommandContext, arguments: Namespace) -> None:
 def toggle_job(context: CommandContext, arguments: Namespace) -> None:
     job = context.client.toggle_job(arguments.name)
     context.output.print_result(job, f"{'Disabled' if job['disabled'] else 'Enabled'} job {job['name']}.")
-    _note_remaining_runs(context, job)
+    _note_consequences(context, job)
 
 
 def set_disabled(context: CommandContext, arguments: Namespace) -> None:
@@ -221,21 +222,19 @@ def set_disabled(context: CommandContext, arguments: Namespace) -> None:
     was_disabled = {job["name"]: job["disabled"] for job in map(context.client.job, arguments.names)}
 
     def describe(job: Job) -> str:
-        name = job["name"]
-        return (
-            f"Job {name} is already {state}."
-            if was_disabled[name] == job["disabled"]
-            else f"{state.title()} job {name}."
-        )
+        if was_disabled[job["name"]] == job["disabled"]:
+            return f"Job {job['name']} is already {state}."
+        return f"{state.title()} job {job['name']}."
 
     results = (context.client.set_disabled(name, arguments.disabled) for name in was_disabled)
     for job in context.output.print_each(results, describe):
-        _note_remaining_runs(context, job)
+        _note_consequences(context, job)
 
 
-def _note_remaining_runs(context: CommandContext, job: Job) -> None:
+def _note_consequences(context: CommandContext, job: Job) -> None:
     from dkronpy.cli.base.unfinished_runs import note_disabled
 
+    note_set(context, job)
     if job["disabled"] and job.get("running") and job["executor"] != "external":
         if job.get("waiting"):
             context.note("Its queued runs are skipped, except those that somebody has asked for.")

@@ -7,6 +7,7 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Detail, format_pairs, state_style
 from dkronpy.cli.base.terminal import format_blackout, format_escalation, format_moment, format_seconds
 
@@ -52,6 +53,12 @@ def describe_script(job: Job) -> str:
 
 def describe_placement(placement: Placement | None) -> str:
     return f"{placement['summary']}: {placement['reason']}" if placement else ""
+
+
+def note_set(context: CommandContext, job: Job) -> None:
+    """Remind a user who has changed a job that its set's files still define it."""
+    if job.get("applied_set") and not job.get("pruned"):
+        context.warn(f"applying the set {job['applied_set']} will undo this, unless the file of {job['name']} agrees")
 
 
 def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = (), where: str = "") -> list[Detail]:

@@ -1,4 +1,4 @@
-"""`dkron job edit` and `rename`: change a job in an editor, replace its script, or give it another name."""
+"""`dkron job edit` and `rename`: change a job in an editor or by options, or give it another name."""
 
 from __future__ import annotations
 
@@ -8,12 +8,14 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.parser import CommandParser
+from dkronpy.cli.base.files import warn_of_unread_files
+from dkronpy.cli.base.parser import CommandParser, add_pairs
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
 from dkronpy.cli.jobs.apply.changes import format_diff, print_changes
 from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
 from dkronpy.cli.jobs.apply.files import get_editable_fields
+from dkronpy.cli.jobs.details import note_set
 from dkronpy.cli.jobs.scripts import embed_script, read_script
 from dkronpy.client import Conflict, Job, NotFound
 
@@ -23,7 +25,9 @@ if TYPE_CHECKING:
 _HELP_DETAILS: Final = """\
 Opens the job as YAML in $VISUAL or $EDITOR, else in vi or nano. When you save
 and close the file, the server checks the job. If it has errors, or if someone
-else has changed it in the meantime, the editor opens again and says so."""
+else has changed it in the meantime, the editor opens again and says so.
+
+With options, no editor opens, and all other fields stay as they are."""
 _EDITOR_INSTRUCTIONS: Final = (
     "Save and close this file to change the job. If you leave it unchanged or empty, nothing happens.",
     "Fields that are not here have their defaults; docs/jobs.md lists them all.",
@@ -32,15 +36,21 @@ _SHADOW_REMARK: Final = "The job stays a shadow unless you write `shadow: false`
 
 
 def add_commands_to(group: CommandParser) -> None:
-    edit = group.add_command("edit", edit_job, "change a job in an editor, or replace its script", aliases=["update"])
+    edit = group.add_command("edit", edit_job, "change a job in an editor, or by options", aliases=["update"])
     edit.details = _HELP_DETAILS
     edit.examples = [
         "dkron job edit backup",
         "EDITOR='code --wait' dkron job edit backup",
         "dkron job edit backup --script backup.sh",
+        "dkron job edit backup --schedule '0 3 * * *' --set retries=2",
     ]
     edit.add_argument("name", metavar="JOB")
-    edit.add_argument("--script", metavar="FILE", help="run this script from now on; - reads standard input")
+    work = edit.add_mutually_exclusive_group()
+    work.add_argument("--command", metavar="COMMAND", help="run this command from now on")
+    work.add_argument("--script", metavar="FILE", help="run this script from now on; - reads standard input")
+    edit.add_argument("--schedule", metavar="SCHEDULE", help="replaces all its schedules and parents")
+    add_pairs(edit, "--tag", "replaces all its tags")
+    add_pairs(edit, "--set", "any other field, such as timezone or executor_config.timeout", "FIELD=VALUE")
 
     rename = group.add_command("rename", rename_job, "rename a job, with its history, dependents and silences")
     rename.examples = ["dkron job rename backup db-backup"]
@@ -64,8 +74,8 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
     if job["source"]:
         fix = f"Change it there, or detach it: dkron job detach {name}"
         raise CommandError(f"job {name} comes from the directory {job['source']} on the servers", notes=(fix,))
-    if arguments.script is not None:
-        _replace_script(context, job, etag, read_script(arguments.script))
+    if arguments.tag or arguments.set or {arguments.command, arguments.script, arguments.schedule} != {None}:
+        _edit_by_options(context, job, etag, arguments)
         return
     remarks = (*_EDITOR_INSTRUCTIONS, _SHADOW_REMARK) if job.get("shadow") else _EDITOR_INSTRUCTIONS
     with EditedFile(context, name, to_yaml(get_editable_fields(job))) as draft:
@@ -83,27 +93,62 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
                 draft.text, clashes = _merge_text(before, draft.text, job)
                 remarks = tuple(_describe_conflict(before, job, context.client.changes(name), clashes))
             else:
-                print_changes(context, [change], detailed=True)
-                note_disabled_by_changes(context, [change])
+                _print_change(context, job, change)
                 return
         if draft.has_changes:
             raise CommandError(f"job {name} was not changed")
     context.output.print_result(job, f"Job {name} is unchanged.")
 
 
-def _replace_script(context: CommandContext, job: Job, etag: str, script: str) -> None:
-    """Make the job run this script instead of its script or command."""
-    if job["executor"] not in ("shell", ""):
-        raise UsageError(f"--script: job {job['name']} has the executor {job['executor']}, but only shell runs scripts")
-    config = {option: text for option, text in job["executor_config"].items() if option not in ("command", "shell")}
-    changed = {**get_editable_fields(job), "executor_config": {**config, "script": script}}
+def _edit_by_options(context: CommandContext, job: Job, etag: str, arguments: Namespace) -> None:
+    if (arguments.command or "").startswith("@"):
+        raise UsageError("--command reads no file: --script FILE sends a script")
+    warn_of_unread_files(context, set=arguments.set)
+    changed = _apply_options(job, arguments)
     try:
+        _require_name(changed, job["name"])
         change = _write_job(context, changed, etag)
     except InvalidJobError as error:
         raise UsageError(f"job {job['name']} was not changed", str(error).splitlines()) from error
     except Conflict as error:
         raise CommandError(f"someone else has just changed job {job['name']}: try again") from error
+    _print_change(context, job, change)
+
+
+def _apply_options(job: Job, arguments: Namespace) -> dict[str, Any]:
+    """Return the job's definition with the changes that the options ask for. Raises UsageError."""
+    config = {**(job["executor_config"] or {})}
+    if arguments.script is not None:
+        if job["executor"] not in ("shell", ""):
+            raise UsageError(f"--script: job {job['name']} has the executor {job['executor']}, not shell")
+        config = {option: text for option, text in config.items() if option not in ("command", "shell")}
+        config["script"] = read_script(arguments.script)
+    elif arguments.command is not None:
+        config["command"] = arguments.command
+        if job["executor"] == "shell" and config.pop("script", None):
+            config["shell"] = "true"
+    fields = {**get_editable_fields(job), "executor_config": config}
+    if arguments.schedule is not None:
+        fields |= {"schedule": arguments.schedule, "schedules": [], "parent_job": "", "depends_on": None}
+    if arguments.tag:
+        fields["tags"] = dict(arguments.tag)
+    for path, value in arguments.set:
+        *outer_keys, field = path.split(".")
+        target: Any = fields
+        for key in outer_keys:
+            target[key] = target.get(key) or {}
+            target = target[key]
+            if not isinstance(target, dict):
+                raise UsageError(f"--set {path}: {key} can only be set as a whole, or changed in the editor")
+        target[field] = value
+    return fields
+
+
+def _print_change(context: CommandContext, job: Job, change: Applied) -> None:
     print_changes(context, [change], detailed=True)
+    note_disabled_by_changes(context, [change])
+    if change["action"] != "unchanged":
+        note_set(context, job)
 
 
 def _parse_job(name: str, text: str) -> dict[str, Any]:
@@ -116,12 +161,16 @@ def _parse_job(name: str, text: str) -> dict[str, Any]:
         raise InvalidJobError([("", str(error))]) from error
     if not isinstance(job, dict):
         raise InvalidJobError([("", "must be the fields of the job, each with a name and a value")])
-    if job.get("name") != name:
-        raise InvalidJobError([("name", f"must be {name}: jobs are renamed with `dkron job rename`")])
+    _require_name(job, name)
     try:
         return embed_script(floats_to_text(job), "")
     except UsageError as error:
         raise InvalidJobError([("", str(error))]) from error
+
+
+def _require_name(job: dict[str, Any], name: str) -> None:
+    if job.get("name") != name:
+        raise InvalidJobError([("name", f"must be {name}: jobs are renamed with `dkron job rename`")])
 
 
 def _write_job(context: CommandContext, job: dict[str, Any], etag: str) -> Applied:

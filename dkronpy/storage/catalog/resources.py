@@ -4,13 +4,14 @@ store such jobs anyway, and warn about them."""
 from __future__ import annotations
 
 import heapq
-from collections.abc import Collection, Container, Mapping
+from collections.abc import Collection, Container, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.core.model.auth.credentials import unknown_secret_message
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.references import Reference, find_references, unknown_channel_message
+from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.plain_text import MAX_LISTED_NAMES
 
 _MAX_WARNINGS: Final = 20
@@ -58,6 +59,11 @@ class ClusterResources:
         if len(warnings) > _MAX_WARNINGS + 1:
             warnings[_MAX_WARNINGS:] = [f"jobs lack {len(warnings) - _MAX_WARNINGS} more things"]
         return warnings
+
+
+def find_jobs_needing(mirror: Mirror, reference: Reference) -> Iterator[str]:
+    """Return the jobs that refer to a resource, except the pruned ones, which have no file left to correct."""
+    return (name for name in mirror.references[reference] if not mirror.jobs[name].value.pruned)
 
 
 def _format_job_names(jobs: Collection[str]) -> str:

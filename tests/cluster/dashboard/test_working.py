@@ -120,6 +120,23 @@ def test_clone_a_job_and_correct_its_name(dashboard: Dashboard) -> None:
     assert browser.refused(400) >= 1
 
 
+def test_saving_keeps_a_job_in_its_set_but_cloning_does_not(dashboard: Dashboard) -> None:
+    browser = dashboard.browser
+    marks = {"applied_set": "shop", "pruned": True, "intended": ["every_node"]}
+    job = {"name": "kept", "schedule": "@every 1h", "script": "true", "disabled": True, **marks}
+    dashboard.server.call("POST", "/v1/restore", [job])
+    dashboard.open("/edit/kept")
+    browser.fill("#field-schedule", "@every 2h")
+    browser.click("button", "Save…")
+    browser.click("dialog button", "Save")
+    browser.shows("kept was changed.", "pruned from set shop")
+    dashboard.open("/new?from=kept")
+    browser.click("button", "Create")
+    browser.shows("kept-copy was created.")
+    for name, expected in (("kept", marks), ("kept-copy", marks | {"applied_set": "", "pruned": False})):
+        assert dashboard.server.call("GET", f"/v1/jobs/{name}").items() >= expected.items()
+
+
 def test_change_many_jobs_at_once(dashboard: Dashboard) -> None:
     browser = dashboard.browser
     names = [f"many-{number}" for number in range(8)]

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.storage.catalog.writing import EditConflictError
+from dkronpy.storage.catalog.writing import EditConflictError, NameBusyError
 from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.integration.api.conftest import job, problem
 from tests.integration.api.jobs.test_apply import applied, stored
@@ -173,3 +173,25 @@ async def test_mistakes_in_renames(api: TestClient) -> None:
     assert await refusal(api, "jobs.1.renamed_from", RENAMED, RENAMED | {"name": "x"}) == Mentions("new … too")
     assert await refusal(api, "jobs.0.renamed_from", B | {"renamed_from": "a"}) == Mentions("b exists")
     assert await refusal(api, "jobs.0.renamed_from", B | {"renamed_from": ["a"]}) == Mentions("name")
+
+
+async def test_times_dont_move_in_silence_when_renamed_from_is_removed(api: TestClient) -> None:
+    hashed = A | {"schedule": "H H * * *"}
+    new = hashed | {"name": "new"}
+    await sync(api, hashed)
+    await sync(api, new | {"renamed_from": "a"})
+    assert await refusal(api, "jobs.0.hash_id", new) == Mentions("hash_id: a")
+    assert await sync(api, new | {"hash_id": "a"}) == {}
+    assert await sync(api, new | {"schedule": "0 2 * * *"}) == {"new": "changed"}
+
+
+async def test_a_name_that_is_busy_while_planning_is_tried_again(
+    node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse_once(_: object) -> None:
+        monkeypatch.undo()
+        raise NameBusyError("an earlier rename has not finished")
+
+    await sync(api, A)
+    monkeypatch.setattr(node.catalog.renames, "check", refuse_once)
+    assert await sync(api, RENAMED) == {"new": "renamed"}

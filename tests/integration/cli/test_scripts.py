@@ -71,3 +71,20 @@ def test_a_trial_outlives_its_server_and_can_be_killed(agent: Agent) -> None:
     (execution,) = agent.get("/v1/busy")
     agent.post(f"/v1/jobs/{trial['job_name']}/executions/{execution['id']}/kill")
     assert ended(agent, trial)["state"] == "killed"
+
+
+def test_job_update_changes_only_what_its_options_name(agent: Agent) -> None:
+    dkron = Dkron(agent)
+    agent.post("/v1/jobs", {"name": "first", "schedule": "@manually", "script": "true"}, status=201)
+    job = {"name": "u", "parent_job": "first", "script": "true", "tags": {"a": "b"}, "executor_config": {"env": "A=1"}}
+    agent.post("/v1/jobs", {**job, "owner": "ann"}, status=201)
+    update = ("job", "update", "u", "--schedule", "@yearly", "--command", "a && b", "--tag=c=d", "--set=retry.on=any")
+
+    assert [dkron.json(*update)[0]["action"] for _ in range(2)] == ["changed", "unchanged"]
+    assert "schedule" in dkron("job", "update", "u", "--schedule", "", code=2)
+    assert "executor_config.env" in dkron("job", "update", "u", "--set", "executor_config.env.B=2", code=2)
+
+    stored = agent.get("/v1/jobs/u")
+    assert [stored[key] for key in ("schedule", "parent_job", "tags", "owner")] == ["@yearly", "", {"c": "d"}, "ann"]
+    assert stored["executor_config"] == {"command": "a && b", "shell": "true", "env": "A=1"}
+    assert stored["retry"]["on"] == "any"

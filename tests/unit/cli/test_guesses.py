@@ -41,7 +41,7 @@ def test_former_names_are_hidden(dkron: Dkron, line: str) -> None:
         ("cordon n1", "mean `dkron node drain`?"),
         ("token rm a", "mean `dkron token revoke`?"),
         ("job stop a", "job disable…job kill"),
-        ("job update a --schedule @daily", "editor…dkron apply"),
+        ("job update a --priority 1", "--set FIELD=VALUE"),
         ("job list -o json", "mean --format?"),
         ("job undelete a", "see dkron job --help"),
         ("job delete a --force", "see dkron job delete --help"),
@@ -93,7 +93,7 @@ def test_a_file_that_is_not_read_gets_a_warning(
     server.on("GET", "/v1/settings", {"env": {}})
     server.on("POST", "/v1/apply", [{"kind": "job", "name": "a", "action": "created"}])
     server.on("PUT", "/v1/jobs/a", make_job("a"))
-    for pair in ("A=@here", "A=@./missing", "A=@missing.txt", "PW=@hunter2"):
+    for pair in ("A=@here", "A=@./missing", "A=@missing.txt", "PW=@hunter2", "PW=@/hunter2", "DB_PW=@here", "PW=@-"):
         said = dkron(*line.split(), pair).err
         assert mentions(said, "warning…@"), pair
         assert "hunter2" not in said

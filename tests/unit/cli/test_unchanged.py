@@ -53,3 +53,9 @@ def test_nodes_show_exactly_the_tags_of_users(dkron: Dkron, server: FakeServer, 
     server.on("GET", "/v1/members", [{**MEMBERS[0], "Tags": build_tags(settings, ["ssh"])}])
     server.on("GET", "/health", {"leader_name": "n1"})
     assert dkron(*line.split(), "--format", "pretty").out.endswith("  role=web, region=eu\n")
+
+
+def test_disable_says_that_the_set_will_undo_it(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/jobs/a", JOB)
+    server.on("PATCH", "/v1/jobs/a", JOB | {"disabled": True, "applied_set": "shop"})
+    assert mentions(dkron("job", "disable", "a").err, "shop…undo")

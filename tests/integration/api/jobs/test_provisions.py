@@ -9,6 +9,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from tests.integration.api.conftest import job
+from tests.integration.api.jobs.test_apply import applied
 from tests.integration.api.jobs.test_restore import restored
 from tests.support.agents.signed_in import Person, SignedIn
 from tests.support.mentions import Mentions
@@ -63,3 +64,15 @@ async def test_a_team_only_learns_of_its_own(signed_in: SignedIn) -> None:
     (warning,) = await warnings(await signed_in.token("anna", "web"))
     assert warning.startswith("job web-a: ")
     assert len(await warnings(signed_in.admin)) == 3
+
+
+async def test_such_a_job_can_be_disabled_but_not_enabled(api: TestClient) -> None:
+    await restored(api, json.dumps([job("a", notify=["gone"])]))
+    assert (await (await api.patch("/v1/jobs/a", json={"disabled": True})).json())["disabled"]
+    assert (await api.patch("/v1/jobs/a", json={"disabled": False})).status == 400
+
+
+async def test_a_pruned_job_lacks_nothing(api: TestClient) -> None:
+    await restored(api, json.dumps([job("a", applied_set="shop", notify=["gone"], **using("db"))]))
+    await applied(api, applied_set="shop", prune=True, force=True)
+    assert await warnings(api, "/health") == []
