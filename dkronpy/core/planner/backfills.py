@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -24,6 +25,7 @@ from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule, schedule_env
 from dkronpy.core.schedule import Schedule
+from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import TimeNs
 
 # ---- Selects the past fires that a backfill runs, by the job's definitions and records.
@@ -78,10 +80,7 @@ def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, p
     schedule = compile_schedule(job)
     fire_index = _FireIndex(past)
     selection = BackfillSelection()
-    fire = next_fire(job, schedule, start)
-    fire_count = 0
-    while fire is not None and fire <= end:
-        fire_count += 1
+    for fire_count, fire in enumerate(iterate_fires(partial(next_fire, job, schedule), start, end), 1):
         if fire_count > MAX_BACKFILL_FIRES:
             raise TooManyFiresError
         reason = fire_index.omission_reason(job, fire, policy)
@@ -89,7 +88,6 @@ def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, p
             selection.fires.append(fire)
         else:
             selection.left_out[reason] = selection.left_out.get(reason, 0) + 1
-        fire = next_fire(job, schedule, fire)
     return selection
 
 

@@ -5,6 +5,7 @@ reported run replaces the placeholder of its fire. If it matches no fire, it cou
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -21,6 +22,7 @@ from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS, next_fire
 from dkronpy.core.schedule import Schedule
+from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import DAY, HOUR, SECOND, DurationNs, TimeNs, format_duration, format_whole_seconds
 
 MAX_EARLY_START_NS: Final = 30 * SECOND
@@ -175,11 +177,10 @@ def _match_fire(scheduler: SchedulerState, step: Step, job: Job, report: HostRep
 def _next_undecided_fire(scheduler: SchedulerState, job: Job, started: TimeNs) -> list[TimeNs]:
     """Return the next fire that the leader has not handled, as a list, if a run that `started` then may match it."""
     schedule = scheduler.schedule(job)
-    fire = scheduler.cursor.decided_until(job.name)
-    while schedule is not None and (due := next_fire(job, schedule, max(fire, job.since))) is not None:
-        fire = due
-        if fire > started + MAX_EARLY_START_NS:
-            break
+    if schedule is None:
+        return []
+    after = max(scheduler.cursor.decided_until(job.name), job.since)
+    for fire in iterate_fires(partial(next_fire, job, schedule), after, started + MAX_EARLY_START_NS):
         if not is_reported(scheduler, job.name, fire):
             decision = scheduler.exclusions.decide(job, schedule, fire, fire, scheduler.pause)
             return [fire] if decision.reason is None else []

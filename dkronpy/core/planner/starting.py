@@ -70,7 +70,7 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
             if outcome.state.is_final:
                 _record_without_running(scheduler, step, outcome)
             else:
-                _add_run(scheduler, step, [outcome])
+                add_run(scheduler, step, [outcome])
     elif decision.reason is not None:
         _skip(scheduler, step, template, Blocker(decision.reason, decision.obstacle))
     elif job.handover is not None and job.handover.elsewhere:
@@ -96,11 +96,11 @@ def _start_or_queue(scheduler: SchedulerState, step: Step, job: Job, template: E
         since = template.fire if trigger is Trigger.SCHEDULE else now
         until = missing_nodes.node_wait_deadline(scheduler, job, missing, trigger, now, since=since)
         if until > now:
-            _add_run(scheduler, step, [missing_nodes.waiting_placeholder(template, missing, until)])
+            add_run(scheduler, step, [missing_nodes.waiting_placeholder(template, missing, until)])
         else:
             _record_without_running(scheduler, step, give_up_waiting(template, job, missing, now))
     elif blocker is not None:
-        _add_run(scheduler, step, [blocker.apply_to(template, ExecutionState.QUEUED)])
+        add_run(scheduler, step, [blocker.apply_to(template, ExecutionState.QUEUED)])
     elif missing is not None:
         _skip(scheduler, step, template, missing)
     else:
@@ -222,7 +222,7 @@ def launch_run(scheduler: SchedulerState, step: Step, job: Job, template: Execut
         )
         for node in nodes
     ]
-    _add_run(scheduler, step, executions)
+    add_run(scheduler, step, executions)
     step.decided.append(executions[0])
     for execution in executions:
         dispatch_execution(scheduler, step, job, execution)
@@ -236,7 +236,7 @@ def _skip(scheduler: SchedulerState, step: Step, template: Execution, blocker: B
 def _record_without_running(scheduler: SchedulerState, step: Step, result: Execution) -> None:
     if result.origin is None:  # A rerun needs the variables of a trigger, but can look up those of a fire.
         result = replace(result, env={})
-    _add_run(scheduler, step, [result])
+    add_run(scheduler, step, [result])
     step.decided.append(result)
     step.results.append((result, None))
     if result.counts_as_missed:
@@ -248,7 +248,7 @@ def _record_without_running(scheduler: SchedulerState, step: Step, result: Execu
             step.set_state(scheduler.states, job.name, state)
 
 
-def _add_run(scheduler: SchedulerState, step: Step, executions: list[Execution]) -> None:
+def add_run(scheduler: SchedulerState, step: Step, executions: list[Execution]) -> None:
     run = Run(executions)
     scheduler.add_run(run)
     step.put_run(run)

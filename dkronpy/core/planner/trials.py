@@ -9,9 +9,8 @@ from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
-from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import find_blocker, launch_run
+from dkronpy.core.planner.starting import add_run, find_blocker, launch_run
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import HOUR, MINUTE, TimeNs
 
@@ -55,7 +54,5 @@ def _start(scheduler: SchedulerState, step: Step, job: Job, name: str, group: in
         launch_run(scheduler, step, job, template, nodes)
         return
     result = blocker.apply_to(template, ExecutionState.SKIPPED, finished=now)
-    run = Run([result])
-    scheduler.add_run(run)
-    step.put_run(run)
+    add_run(scheduler, step, [result])
     step.results.append((result, None))

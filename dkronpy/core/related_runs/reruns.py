@@ -16,7 +16,6 @@ from dkronpy.core.planner.ancestry.kinship import is_same_cycle
 from dkronpy.core.planner.ancestry.parent_runs import (
     MAX_RUN_BYTES_WITH_DATA,
     as_parent_run,
-    encoded_size,
     fit_into_record,
     with_side_runs,
 )
@@ -24,6 +23,7 @@ from dkronpy.core.planner.chains import JobLookup
 from dkronpy.core.planner.placement.targeting import MatchingNodes
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.fires import schedule_env
+from dkronpy.core.values.differences import json_size
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
@@ -183,7 +183,7 @@ def build_rerun(
         nodes=tuple(sorted(nodes)),
         kept=tuple(result for result in run.node_results() if nodes and result.node not in nodes),
     )
-    if len(sides) < len(newest) or encoded_size(record) > MAX_RUN_BYTES_WITH_DATA:
+    if len(sides) < len(newest) or json_size(record) > MAX_RUN_BYTES_WITH_DATA:
         problem = (
             "needs more results of other steps and nodes than can be stored: run the first step again on all nodes"
         )

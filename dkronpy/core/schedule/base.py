@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import islice
+from math import inf
 from typing import Final, Protocol
 
 import msgspec
@@ -60,13 +62,16 @@ class BasicSchedule(msgspec.Struct, frozen=True, gc=False):
         return (FireSource(self, fire),)
 
 
+def iterate_fires(next_after: Callable[[TimeNs], TimeNs | None], after: TimeNs, until: float = inf) -> Iterator[TimeNs]:
+    """Yield the fires in (``after``, ``until``], given a function such as `Schedule.next`."""
+    while (fire := next_after(after)) is not None and fire <= until:
+        yield fire
+        after = fire
+
+
 def upcoming_fires(schedule: Schedule, after: TimeNs, count: int) -> list[TimeNs]:
     """Return the first ``count`` fires after ``after``; fewer if the schedule ends."""
-    fires: list[TimeNs] = []
-    while len(fires) < count and (fire := schedule.next(after)) is not None:
-        fires.append(fire)
-        after = fire
-    return fires
+    return list(islice(iterate_fires(schedule.next, after), count))
 
 
 def env_at(schedule: Schedule, fire: TimeNs) -> dict[str, str]:
@@ -188,11 +193,7 @@ class CombinedSchedule(msgspec.Struct, frozen=True):
     def count(self, after: TimeNs, until: TimeNs) -> int:
         if len(self.parts) == 1:
             return self.parts[0].schedule.count(after, until)
-        total = 0
-        while (fire := self.next(after)) is not None and fire <= until:
-            total += 1
-            after = fire
-        return total
+        return sum(1 for _ in iterate_fires(self.next, after, until))
 
     def sources(self, fire: TimeNs) -> Sequence[FireSource]:
         return [

@@ -9,12 +9,14 @@ import functools
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
+from itertools import islice
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.schedule.cron import CRON_FIELDS
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.hashing import dsari_crc, hash_in_range
@@ -193,17 +195,11 @@ def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) ->
 
 def _nth_match(rule: Recurrence, count: int) -> int:
     """Return the rule's ``count``-th match, or the last if there are fewer."""
-    last = time = rule.start
     if (step := rule.constant_step) is not None:
-        first = rule.next(time)
-        return last if first is None else first + (count - 1) * step
-    for _ in range(count):
-        following = rule.next(time)
-        if following is None:
-            break
-        last = following
-        time = following + 1
-    return last
+        first = rule.next(rule.start)
+        return rule.start if first is None else first + (count - 1) * step
+    matches = iterate_fires(lambda time: rule.next(time + 1), rule.start - 1)
+    return max(islice(matches, count), default=rule.start)
 
 
 def _split_parts(text: str) -> dict[str, str]:

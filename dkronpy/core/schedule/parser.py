@@ -125,39 +125,43 @@ def _parse_without_prefix(text: str, timezone: Zone, job: str, hash: HashMethod)
     if not words:
         fix = f"write cron fields such as '*/5 * * * *', or {', '.join(_ALL_NAMES)}"
         raise ScheduleError(f"the schedule is empty: {fix}")
-    name = words[0].lower()
-    is_dsari_name = hash is HashMethod.DSARI and len(words) == 1 and name.replace("@", "@h-") in _HASHED_NAMES
-    if name.startswith("@") and not is_dsari_name:
-        return _parse_named(name, " ".join(words[1:]), timezone, job)
-    if hash is HashMethod.DSARI:
-        return _add_dsari_delay(_parse_fields(_dsari_fields(words), timezone, job, hash, "last"), job)
-    return _parse_fields(["0", *words] if len(words) == 5 else words, timezone, job, hash, "first")
+    if (cron := _cron_fields(words, hash)) is None:
+        return _parse_named(words[0].lower(), " ".join(words[1:]), timezone)
+    texts, hash = cron
+    if len(texts) != 6:
+        number = f"{len(texts)} field{'s' if len(texts) != 1 else ''}"
+        seconds = "last" if hash is HashMethod.DSARI else "first"
+        fix = f"write 5 (minute, hour, day of month, month, day of week), or 6 with seconds {seconds}"
+        raise ScheduleError(f"the schedule has {number}: {fix}")
+    is_hashed = _HASHED_ITEM_PATTERN.search(" ".join(texts))
+    schedule = _build_cron(resolve_hashed_fields(texts, job, hash) if is_hashed else tuple(texts), timezone)
+    return _add_dsari_delay(schedule, job) if hash is HashMethod.DSARI else schedule
 
 
 def resolve_cron_fields(text: str, job: str, hash: HashMethod) -> tuple[str, ...] | None:
     """Return the six fields of a valid cron schedule, seconds first, with the job's values filled in. Returns None for
     other schedules. ``text`` has no ``TZ=``."""
-    words = text.split()
-    name = words[0].lower()
-    # dsari has no `@minutely`, so that name keeps its usual meaning in dsari's format.
-    if name == "@minutely" or (name in _CRON_NAMES and hash is HashMethod.INDEPENDENT):
-        words = ["0", *_CRON_NAMES[name].split()]
-    elif name in _HASHED_NAMES:
-        words = ["H", *_HASHED_NAMES[name].split()]
-        hash = HashMethod.INDEPENDENT
-    elif is_icalendar(text) or (name.startswith("@") and hash is HashMethod.INDEPENDENT):
+    if is_icalendar(text) or (cron := _cron_fields(text.split(), hash)) is None:
         return None
-    elif hash is HashMethod.DSARI:
-        words = _dsari_fields(words)
-    elif len(words) == 5:
-        words = ["0", *words]
-    return resolve_hashed_fields(words, job, hash)
+    texts, hash = cron
+    return resolve_hashed_fields(texts, job, hash)
 
 
-def _dsari_fields(words: list[str]) -> list[str]:
-    """Return the fields of a schedule of dsari, seconds first."""
-    words = _HASHED_NAMES.get(words[0].lower().replace("@", "@h-"), "").split() or words
-    return ["H", *words] if len(words) == 5 else [*words[5:6], *words[:5], *words[6:]]
+def _cron_fields(words: list[str], hash: HashMethod) -> tuple[list[str], HashMethod] | None:
+    """Return the fields that the words stand for, seconds first, and their format. None for ``@every`` and the like."""
+    name = " ".join(words).lower()
+    # dsari has no `@minutely`, so that name keeps its usual meaning in dsari's format.
+    if hash is HashMethod.DSARI and (fields := _HASHED_NAMES.get(name.replace("@", "@h-"))):
+        return ["H", *fields.split()], hash
+    if name in _HASHED_NAMES:
+        return ["H", *_HASHED_NAMES[name].split()], HashMethod.INDEPENDENT
+    if name in _CRON_NAMES:
+        return ["0", *_CRON_NAMES[name].split()], HashMethod.INDEPENDENT
+    if name.startswith("@"):
+        return None
+    if hash is HashMethod.DSARI:
+        return (["H", *words] if len(words) == 5 else [*words[5:], *words[:5]]), hash
+    return (["0", *words] if len(words) == 5 else words), hash
 
 
 def _add_dsari_delay(schedule: Schedule, job: str) -> ShiftedSchedule:
@@ -165,18 +169,8 @@ def _add_dsari_delay(schedule: Schedule, job: str) -> ShiftedSchedule:
     return ShiftedSchedule(schedule, dsari_crc(job) * SECOND // 0xFFFF_FFFF)
 
 
-def _parse_fields(texts: list[str], timezone: Zone, job: str, hash: HashMethod, seconds: str) -> CronSchedule:
-    """Parse six fields, seconds first. ``seconds`` says where users write the seconds, for the error message."""
-    if len(texts) != 6:
-        number = f"{len(texts)} field{'s' if len(texts) != 1 else ''}"
-        fix = f"write 5 (minute, hour, day of month, month, day of week), or 6 with seconds {seconds}"
-        raise ScheduleError(f"the schedule has {number}: {fix}")
-    is_hashed = _HASHED_ITEM_PATTERN.search(" ".join(texts))
-    return _build_cron(resolve_hashed_fields(texts, job, hash) if is_hashed else tuple(texts), timezone)
-
-
-def _parse_named(name: str, rest: str, timezone: Zone, job: str) -> Schedule:
-    """Parse a schedule that starts with ``@``."""
+def _parse_named(name: str, rest: str, timezone: Zone) -> Schedule:
+    """Parse a schedule that starts with ``@`` and doesn't stand for cron fields."""
     match name:
         case "@every":
             return IntervalSchedule(parse_interval(rest), timezone)
@@ -192,10 +186,6 @@ def _parse_named(name: str, rest: str, timezone: Zone, job: str) -> Schedule:
             raise ScheduleError(f"{name} has no arguments: remove {rest!r}")
         case "@manually":
             return ManualSchedule(timezone)
-        case _ if name in _CRON_NAMES:
-            return _build_cron(("0", *_CRON_NAMES[name].split()), timezone)
-        case _ if name in _HASHED_NAMES:
-            return _parse_fields(["H", *_HASHED_NAMES[name].split()], timezone, job, HashMethod.INDEPENDENT, "first")
         case "@reboot":
             fix = "use @manually, and trigger it from there"
             raise ScheduleError(f"@reboot is not supported, as a job is not bound to one machine: {fix}")

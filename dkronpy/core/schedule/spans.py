@@ -12,7 +12,7 @@ from typing import Final, Protocol
 import msgspec
 
 from dkronpy.core.model.records import merge_ranges
-from dkronpy.core.schedule.base import Schedule
+from dkronpy.core.schedule.base import Schedule, iterate_fires
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND, Zone
 from dkronpy.core.values.units import HOUR, SECOND, DurationNs, TimeNs
@@ -118,12 +118,9 @@ class RecurringSpans(msgspec.Struct, frozen=True):
     by_clock: bool = False
 
     def covered_until(self, time: TimeNs) -> TimeNs | None:
-        start = self.schedule.next(time - self.duration - (_CLOCK_CHANGE_MARGIN_NS if self.by_clock else 0))
-        while start is not None and start <= time:
-            if (end := self._end(start)) > time:
-                return end
-            start = self.schedule.next(start)
-        return None
+        earliest = time - self.duration - (_CLOCK_CHANGE_MARGIN_NS if self.by_clock else 0)
+        ends = map(self._end, iterate_fires(self.schedule.next, earliest, time))
+        return next((end for end in ends if end > time), None)
 
     def next_change(self, after: TimeNs) -> TimeNs | None:
         return self.schedule.next(after)

@@ -8,6 +8,7 @@ import functools
 import os
 import re
 import struct
+from bisect import bisect_left
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from importlib import resources
@@ -292,13 +293,8 @@ def _sample_times(rules: tzinfo) -> list[int]:
 def find_offset_change(zone: tzinfo, low: int, high: int) -> int:
     """Return the first second after ``low`` at which the zone has the same UTC offset as at ``high``."""
     offset = datetime.fromtimestamp(high, zone).utcoffset()
-    while high - low > 1:
-        middle = (low + high) // 2
-        if datetime.fromtimestamp(middle, zone).utcoffset() == offset:
-            high = middle
-        else:
-            low = middle
-    return high
+    seconds = range(low + 1, high)
+    return low + 1 + bisect_left(seconds, True, key=lambda at: datetime.fromtimestamp(at, zone).utcoffset() == offset)
 
 
 def _offset_and_name(zone: tzinfo, second: int) -> tuple[float, str | None]:

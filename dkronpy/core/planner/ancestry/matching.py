@@ -18,7 +18,8 @@ from dkronpy.core.model.dependency import Dependency, ParentMatch
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.runs.execution import ChainContext, ParentRun
 from dkronpy.core.planner.ancestry.kinship import Kinship, is_same_cycle
-from dkronpy.core.planner.ancestry.parent_runs import MAX_PARENT_RUNS_BYTES, encoded_size, fit_into_record
+from dkronpy.core.planner.ancestry.parent_runs import MAX_PARENT_RUNS_BYTES, fit_into_record
+from dkronpy.core.values.differences import json_size
 from dkronpy.core.values.units import TimeNs
 
 MAX_WAITING_RUNS_PER_PARENT: Final = 20
@@ -237,5 +238,5 @@ class Join:
         # Earlier cycles with a failed branch may wait for ever, so they only get the room that the others leave.
         leftovers = {run.key: run for rank, run in ranked if rank > 1 and run.job in self.kinship.related}
         kept = fit_into_record([run for _, run in ranked if run.key not in leftovers])
-        kept += fit_into_record([*leftovers.values()], MAX_PARENT_RUNS_BYTES - encoded_size(kept))
+        kept += fit_into_record([*leftovers.values()], MAX_PARENT_RUNS_BYTES - json_size(kept))
         return tuple(sorted(kept, key=lambda run: (run.at, run.group)))

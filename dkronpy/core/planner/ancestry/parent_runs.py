@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun
 from dkronpy.core.planner.run import Run
+from dkronpy.core.values.differences import json_size
 
 MAX_PARENT_RUNS_BYTES: Final = 48_000
 """The limit for the parents' runs in one record: a trigger, a run or a job's state."""
@@ -49,23 +49,19 @@ def describe_missing_data(execution: Execution) -> str:
     return f"it ran without the return data and parameters of {', '.join(names)}: the store had no room for them"
 
 
-def encoded_size(value: object) -> int:
-    return len(msgspec.json.encode(value))
-
-
 def fit_into_record(runs: Sequence[ParentRun], max_bytes: int = MAX_PARENT_RUNS_BYTES) -> tuple[ParentRun, ...]:
     """Return as much of the runs as fits, given the most important first. Their data is left out before any run is."""
-    if encoded_size(runs) <= max_bytes:
+    if json_size(runs) <= max_bytes:
         return tuple(runs)
     kept: list[ParentRun] = []
     room = max_bytes
     for run in map(_without_data, runs):
-        if (size := encoded_size(run)) > room:
+        if (size := json_size(run)) > room:
             break
         kept.append(run)
         room -= size
     for index, bare in enumerate(kept):
-        if (size := encoded_size(runs[index]) - encoded_size(bare)) <= room:
+        if (size := json_size(runs[index]) - json_size(bare)) <= room:
             kept[index] = runs[index]
             room -= size
     return tuple(kept)

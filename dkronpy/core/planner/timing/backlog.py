@@ -9,6 +9,8 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
+from itertools import islice
 
 from msgspec.structs import replace
 
@@ -20,6 +22,7 @@ from dkronpy.core.planner.step import Decision
 from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule
+from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import TimeNs
 
 TimeRange = tuple[TimeNs, TimeNs]
@@ -51,12 +54,8 @@ class DecidedFires:
 
     def fires_after(self, time: TimeNs) -> tuple[TimeNs, ...]:
         """Return the decided fires after a time, oldest first."""
-        fires = {fire for fire in self.earlier if fire > time}
-        fire = self._next_decided(time)
-        while fire is not None:
-            fires.add(fire)
-            fire = self._next_decided(fire)
-        return tuple(sorted(fires))
+        earlier = (fire for fire in self.earlier if fire > time)
+        return tuple(sorted({*earlier, *iterate_fires(self._next_decided, time)}))
 
     def has_any_in(self, after: TimeNs, until: TimeNs) -> bool:
         """Return whether any fire in (after, until] is decided."""
@@ -193,31 +192,22 @@ def _share_record(span: BacklogSpan, decision: Decision, end: TimeNs) -> Decisio
     """Extend the decision on a fire that can't run to the later fires up to `end`, so that they share one record. The
     newest `INDIVIDUAL_MISSED_RECORDS` fires are left out."""
     if not span.schedule.has_fast_count:
-        return _share_counted(span, decision, end)
-    total = count_fires(span.job, span.schedule, decision.fire - 1, end)
-    if total <= INDIVIDUAL_MISSED_RECORDS + 1:
+        later = iterate_fires(partial(next_fire, span.job, span.schedule), decision.fire, end)
+        fires = [decision.fire, *islice(later, MAX_COUNTED_FIRES - 1)]
+        count = len(fires) - INDIVIDUAL_MISSED_RECORDS
+        return decision if count <= 1 else replace(decision, last=fires[count - 1], count=count)
+    count_until = partial(count_fires, span.job, span.schedule, decision.fire - 1)
+    count = count_until(end) - INDIVIDUAL_MISSED_RECORDS
+    if count <= 1:
         return decision
-    count = total - INDIVIDUAL_MISSED_RECORDS
     last = decision.fire
     while last < end:  # This is a binary search for the time of the last of these fires.
         middle = (last + end) // 2
-        if count_fires(span.job, span.schedule, decision.fire - 1, middle) >= count:
+        if count_until(middle) >= count:
             end = middle
         else:
             last = middle + 1
     return replace(decision, last=last, count=count)
-
-
-def _share_counted(span: BacklogSpan, decision: Decision, end: TimeNs) -> Decision:
-    """Do the same as `_share_record` for a schedule whose fires have to be counted one by one."""
-    fires = [decision.fire]
-    while len(fires) < MAX_COUNTED_FIRES:
-        fire = next_fire(span.job, span.schedule, fires[-1])
-        if fire is None or fire > end:
-            break
-        fires.append(fire)
-    count = len(fires) - INDIVIDUAL_MISSED_RECORDS
-    return decision if count <= 1 else replace(decision, last=fires[count - 1], count=count)
 
 
 def _end_of_reason(

@@ -21,7 +21,7 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason,
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import DefinitionTimeline, TimeRange, split_by_definition
 from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
-from dkronpy.core.planner.timing.fires import compile_schedule, count_fires, next_fire
+from dkronpy.core.planner.timing.fires import compile_schedule, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -127,10 +127,8 @@ def _fires_that_ran(
     ranges = merge_ranges(skipped_ranges)
     starts = [start for start, _ in ranges]
     count = 0
-    for job, low, high in split_by_definition([(after, until)], timeline) if after < until else ():
-        try:
-            schedule = compile_schedule(job)
-        except ScheduleError:
+    for job, low, high in split_by_definition([(after, until)], timeline):
+        if (schedule := readable_schedule(job)) is None:
             continue
         fire = next_fire(job, schedule, low)
         while fire is not None and fire <= high and count < MAX_EARLY_FIRES:
@@ -158,10 +156,7 @@ def _correct_run(run: Run, timeline: DefinitionTimeline, rewind_to: TimeNs, now:
             changed.append(replace(execution, decided=now, not_before=until))
     if not changed:
         return run
-    new = Run(run.executions.values(), run.dependents)
-    for execution in changed:
-        new.put(execution)
-    return new
+    return Run([*run.executions.values(), *changed], run.dependents)  # The later execution with a key wins.
 
 
 def _shorten(record: Execution, timeline: DefinitionTimeline, rewind_to: TimeNs) -> Execution | None:

@@ -10,7 +10,7 @@ from array import array
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import accumulate, pairwise
+from itertools import accumulate, islice, pairwise
 from typing import Final
 
 from dkronpy.core.model.calendar import Blackout, Calendar, CalendarRecord
@@ -22,6 +22,7 @@ from dkronpy.core.model.runs.explanation import describe_exclusion
 from dkronpy.core.planner.step import Decision
 from dkronpy.core.planner.timing.fires import next_fire, too_late_reason
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
+from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.schedule.calendar_events import CalendarEvents, parse_events
 from dkronpy.core.schedule.spans import RecurringSpans, TimeSpans, fixed_spans, parse_days
 from dkronpy.core.schedule.zones import Zone, default_zone, zone_or_default
@@ -126,11 +127,7 @@ class Exclusions:
         self, job: Job, schedule: Schedule, after: TimeNs, count: int, early: Sequence[TimeNs] = ()
     ) -> list[TimeNs]:
         """Return up to `count` fires of the job after `after`, as `next_fire` finds them."""
-        fires: list[TimeNs] = []
-        while len(fires) < count and (fire := self.next_fire(job, schedule, after, early)) is not None:
-            fires.append(fire)
-            after = fire
-        return fires
+        return list(islice(iterate_fires(functools.partial(self.next_fire, job, schedule, early=early), after), count))
 
     def decide(self, job: Job, schedule: Schedule, fire: TimeNs, now: TimeNs, pause: Pause | None) -> Decision:
         """Decide whether a fire may run at `now`, or is paused, excluded or too late."""
@@ -179,10 +176,7 @@ def calendar_events(calendar: Calendar, timezone: str) -> CalendarEvents:
 
 def calendar_zone(calendar: Calendar, timezone: str) -> Zone:
     """Return the zone of a calendar's days. `timezone` is the job's. Raises ScheduleError, which names the field."""
-    try:
-        return zone_or_default(calendar.timezone or timezone)
-    except ScheduleError as error:
-        raise ScheduleError(str(error), "timezone") from error
+    return zone_or_default(calendar.timezone or timezone)
 
 
 def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[TimeSpans, ...]:
