@@ -7,16 +7,12 @@ from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.fields import SpecError
 from dkronpy.features.dashboard.kinds import VIEWS
 from dkronpy.features.dashboard.model import MAX_VIEWS, ViewRecord
-from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.writing import NamedRecords
 
 
 class SavedViewWriter(NamedRecords[ViewRecord]):
     _audited_as = ObjectKind.VIEW
-
-    @property
-    def _kind(self) -> RecordKind[str, ViewRecord]:
-        return VIEWS
+    _stored_under = VIEWS.name
 
     def _audit_values(self, name: str, record: ViewRecord) -> FieldValues:
         return {"address": record.address}

@@ -353,11 +353,12 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
     """The records of one kind, by name. Each change is audited in its commit, and made again after a conflict."""
 
     _audited_as: ClassVar[ObjectKind]
+    _stored_under: ClassVar[str]
+    """The name of the records' kind in `Keys`."""
 
     @property
-    @abstractmethod
     def _kind(self) -> RecordKind[str, Stored]:
-        """Where the records are stored."""
+        return self._keys.kinds[self._stored_under]
 
     @abstractmethod
     def _audit_values(self, name: str, record: Stored) -> FieldValues:

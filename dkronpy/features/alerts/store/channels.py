@@ -20,7 +20,6 @@ from dkronpy.features.alerts.model import channel_secrets
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, notifier_problems
 from dkronpy.features.alerts.model.channel_secrets import ChannelSecrets, secret_destination
 from dkronpy.storage.catalog.cascade import plan_cascade
-from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.writers.secrets import (
     NO_KEY_MESSAGE,
     RESTORE_KEY_HINT,
@@ -48,10 +47,7 @@ class ChannelChange(NamedTuple):
 
 class ChannelWriter(EncryptedRecords[ChannelRecord]):
     _audited_as = ObjectKind.CHANNEL
-
-    @property
-    def _kind(self) -> RecordKind[str, ChannelRecord]:
-        return CHANNELS
+    _stored_under = CHANNELS.name
 
     def _audit_values(self, name: str, record: ChannelRecord) -> FieldValues:
         values = dict(flatten_fields(record.channel.to_document()))

@@ -76,10 +76,7 @@ def _with_use(at: TimeNs, address: str, record: CredentialT | None) -> Credentia
 
 class RoleWriter(NamedRecords[Role]):
     _audited_as = ObjectKind.ROLE
-
-    @property
-    def _kind(self) -> RecordKind[str, Role]:
-        return self._keys.role
+    _stored_under = "roles"
 
     def _audit_values(self, name: str, record: Role) -> FieldValues:
         return {field: value for field, value in record.to_document().items() if field != "name"}
@@ -119,6 +116,7 @@ _MAX_PRUNED_TOKENS: Final = 5
 
 class TokenWriter(NamedRecords[TokenRecord]):
     _audited_as = ObjectKind.TOKEN
+    _stored_under = "tokens"
 
     def __init__(self, store: Store, mirror: Mirror, now: Now) -> None:
         super().__init__(store, mirror, now)
@@ -126,10 +124,6 @@ class TokenWriter(NamedRecords[TokenRecord]):
         self._names: dict[str, str] | None = None
         """A cache of the token names by digest. It is dropped when a token changes."""
         mirror.subscribe(self._on_changes, self._kind)
-
-    @property
-    def _kind(self) -> RecordKind[str, TokenRecord]:
-        return self._keys.token
 
     def _audit_values(self, name: str, record: TokenRecord) -> FieldValues:
         return {"roles": record.roles, "expires_at": format_rfc3339(record.expires) if record.expires else "never"}

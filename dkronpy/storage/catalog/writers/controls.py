@@ -15,7 +15,6 @@ from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.differences import FieldValues, conceal_values
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.writing import (
     HasDependentsError,
     NamedRecords,
@@ -89,10 +88,7 @@ MAX_CALENDAR_BYTES: Final = 200_000
 
 class CalendarWriter(NamedRecords[CalendarRecord]):
     _audited_as = ObjectKind.CALENDAR
-
-    @property
-    def _kind(self) -> RecordKind[str, CalendarRecord]:
-        return self._keys.calendar
+    _stored_under = "calendars"
 
     def _audit_values(self, name: str, record: CalendarRecord) -> FieldValues:
         return (self._content(record) or Calendar()).to_document()
@@ -134,10 +130,7 @@ class ConcurrencyGroupWriter(NamedRecords[ConcurrencyGroup]):
     `source`, or with `take`, which detaches it from the directory. Other changes raise OwnedByDirectoryError."""
 
     _audited_as = ObjectKind.GROUP
-
-    @property
-    def _kind(self) -> RecordKind[str, ConcurrencyGroup]:
-        return self._keys.concurrency_group
+    _stored_under = "groups"
 
     def _audit_values(self, name: str, record: ConcurrencyGroup) -> FieldValues:
         return {"max": record.max, "description": record.description, "source": record.source}

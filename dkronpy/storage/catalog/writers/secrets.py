@@ -19,7 +19,6 @@ from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.model.auth.credentials import SecretRecord, unknown_secret_message
 from dkronpy.core.values.differences import Concealed, FieldValues
 from dkronpy.core.values.fields import SpecError
-from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writing import EditConflictError, HasDependentsError, NamedRecords, Now, WriteHooks
 from dkronpy.storage.store.contract import Store
@@ -166,11 +165,8 @@ class EncryptedRecords(NamedRecords[_Record]):
 
 class JobSecretWriter(EncryptedRecords[SecretRecord]):
     _audited_as = ObjectKind.SECRET
+    _stored_under = "secrets"
     secret_name_format = "secret {}"
-
-    @property
-    def _kind(self) -> RecordKind[str, SecretRecord]:
-        return self._keys.secret
 
     def _audit_values(self, name: str, record: SecretRecord) -> FieldValues:
         return {"value": Concealed(record.sealed), "description": record.description}

@@ -15,7 +15,6 @@ from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.model.auth.credentials import UserRecord, WebSession, make_user_key
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.units import HOUR, TimeNs
-from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.secrets import NO_KEY_MESSAGE, EncryptedRecords, NoKeyError, SecretCipher
 from dkronpy.storage.catalog.writing import Now
@@ -29,16 +28,13 @@ RECENT_VISIT_NS: Final = HOUR
 
 class UserWriter(EncryptedRecords[UserRecord]):
     _audited_as = ObjectKind.SESSION
+    _stored_under = "people"
     secret_name_format = "person {}"
 
     def __init__(self, store: Store, mirror: Mirror, now: Now, cipher: SecretCipher) -> None:
         super().__init__(store, mirror, now, cipher)
         self._visits: dict[str, tuple[str, ...]] = {}
         """The groups of the users that a proxy has let in since the last write, by user name."""
-
-    @property
-    def _kind(self) -> RecordKind[str, UserRecord]:
-        return self._keys.user
 
     def _audit_values(self, name: str, record: UserRecord) -> FieldValues:
         return {}  # audit events are about the sessions, not about these records
