@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import ssl
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
@@ -16,9 +15,11 @@ from typing import Any, Final, Generic, Protocol, TypeVar
 from dkronpy.storage.store.contract import StoreAccess, StoreError, StoreUnavailableError
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port, split_host_port
-from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError, client_context
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError
 
 log = logging.getLogger(__name__)
+
+T = TypeVar("T")
 
 # ---- Endpoints and TLS files from the settings.
 
@@ -45,9 +46,7 @@ def parse_endpoint(endpoint: str, store: str, default_port: int) -> tuple[str, b
         raise ValueError(f"{endpoint!r} is not an address of {store}: {fix}") from None
 
 
-def create_tls_context(
-    store: str, access: StoreAccess, make: Callable[[str, TlsFiles], ssl.SSLContext] = client_context
-) -> ssl.SSLContext:
+def create_tls_context(store: str, access: StoreAccess, make: Callable[[str, TlsFiles], T]) -> T:
     """Return the TLS context for the store named `store`. Raises StoreUnavailableError for an unusable file."""
     try:
         return make(store, TlsFiles(*access.tls_files))

@@ -9,12 +9,11 @@ from typing import Any, Final
 from urllib.parse import parse_qsl
 
 from pymongo import AsyncMongoClient, IndexModel, errors, monitoring
-from pymongo.asynchronous.database import AsyncDatabase
 from pymongo.uri_parser import parse_uri
 
 from dkronpy.storage.history.contract import History, HistoryError, HistoryFullError, OutputLimit, keep_whole_output
 from dkronpy.storage.history.mongodb.schema import AUDIT_INDEXES, EXTERNAL_ID_FIELD, MIGRATIONS, SPARSE_INDEXES
-from dkronpy.storage.history.mongodb.tables import MongoTables, is_acknowledged
+from dkronpy.storage.history.mongodb.tables import Database, MongoTables, is_acknowledged
 from dkronpy.storage.history.options import HistoryOptions, PasswordSource, use_url_password
 from dkronpy.storage.history.server import (
     CONNECT_TIMEOUT_SECONDS,
@@ -29,8 +28,6 @@ from dkronpy.storage.history.server import (
 from dkronpy.util.files.text import FileVersion, file_version
 
 # ---- The client of a MongoDB server. It manages its connections itself.
-
-Database = AsyncDatabase[dict[str, Any]]
 
 _TLS_OPTION_NAMES: Final = TlsOptionNames("tlsCAFile", "tlsCertificateKeyFile", "", "tlsCertificateKeyFilePassword")
 

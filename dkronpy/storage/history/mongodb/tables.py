@@ -13,7 +13,6 @@ from typing import Any, Final
 
 import msgspec
 from pymongo import ReplaceOne, UpdateOne
-from pymongo.asynchronous.cursor import AsyncCursor
 from pymongo.asynchronous.database import AsyncDatabase
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
 
@@ -50,8 +49,8 @@ class MongoTables(Tables):
         self.audit_log = MongoAuditLog(database)
 
     async def _find_executions(self, conditions: Document, order: _SortOrder = None, limit: int = 0) -> list[Execution]:
-        cursor = self._execution.find(conditions, ["record"]).limit(limit)
-        return [_decode(document["record"]) for document in await _fetch_sorted(cursor, order)]
+        cursor = self._execution.find(conditions, ["record"], sort=order, limit=limit)
+        return [_decode(document["record"]) for document in await cursor.to_list()]
 
     # ---- executions
 
@@ -152,6 +151,9 @@ class MongoTables(Tables):
 
     # ---- output
 
+    async def _find_pieces(self, conditions: Document, *fields: str, limit: int = 0) -> list[Document]:
+        return await self._output.find(conditions, ["start", *fields]).sort("start").limit(limit).to_list()
+
     async def last_extents(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Extent]:
         ids = {_id(key): key for key in keys}
         newest: list[Document] = [
@@ -165,23 +167,20 @@ class MongoTables(Tables):
     async def _all_extents(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, list[Extent]]:
         """Return the extents of each output's pieces, in order."""
         ids = {_id(key): key for key in keys}
-        cursor = self._output.find({"run": {"$in": list(ids)}}, ["run", "start", "stop"])
         extents: dict[ExecutionKey, list[Extent]] = {}
-        for document in await _fetch_sorted(cursor, [("start", 1)]):
+        for document in await self._find_pieces({"run": {"$in": list(ids)}}, "run", "stop"):
             extents.setdefault(ids[document["run"]], []).append(_extent(document))
         return extents
 
     async def extents(self, key: ExecutionKey, begin: int, end: int) -> list[Extent]:
-        cursor = self._output.find(_overlap_filter(key, begin, end), ["start", "stop"])
-        return [_extent(document) for document in await _fetch_sorted(cursor, [("start", 1)])]
+        return [_extent(document) for document in await self._find_pieces(_overlap_filter(key, begin, end), "stop")]
 
     async def pieces(self, key: ExecutionKey, begin: int, end: int) -> list[Piece]:
-        cursor = self._output.find(_overlap_filter(key, begin, end), ["start", "data"])
-        return [(document["start"], document["data"]) for document in await _fetch_sorted(cursor, [("start", 1)])]
+        documents = await self._find_pieces(_overlap_filter(key, begin, end), "data")
+        return [(document["start"], document["data"]) for document in documents]
 
     async def next_start(self, key: ExecutionKey, offset: int) -> int:
-        cursor = self._output.find({"run": _id(key), "start": {"$gt": offset}}, ["start"]).limit(1)
-        return (await _fetch_sorted(cursor, [("start", 1)]))[0]["start"]
+        return (await self._find_pieces({"run": _id(key), "start": {"$gt": offset}}, limit=1))[0]["start"]
 
     async def append(self, key: ExecutionKey, start: int, data: bytes) -> None:
         (stored,) = await self._output.find({"_id": _piece_id(key, start)}, ["data", "stop"]).to_list()
@@ -209,8 +208,7 @@ class MongoTables(Tables):
             if extent.end > sizes[key] - lengths[key]
         }
         tails: dict[ExecutionKey, tuple[int, list[Piece]]] = {key: (size, []) for key, size in sizes.items()}
-        cursor = self._output.find({"_id": {"$in": list(ids)}}, ["start", "data"])
-        for document in await _fetch_sorted(cursor, [("start", 1)]):
+        for document in await self._find_pieces({"_id": {"$in": list(ids)}}, "data"):
             tails[ids[document["_id"]]][1].append((document["start"], document["data"]))
         return tails
 
@@ -245,8 +243,8 @@ class MongoTables(Tables):
         return [_decode_statistics(document["record"]) for document in documents]
 
     async def list_statistics(self, after: str, limit: int) -> list[JobStatistics]:
-        cursor = self._statistics.find({"_id": {"$gt": after}}, ["record"]).limit(limit)
-        return [_decode_statistics(document["record"]) for document in await _fetch_sorted(cursor, [("_id", 1)])]
+        cursor = self._statistics.find({"_id": {"$gt": after}}, ["record"]).sort("_id").limit(limit)
+        return [_decode_statistics(document["record"]) for document in await cursor.to_list()]
 
     async def put_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         documents: list[Document] = [{"_id": record.job, "record": _encode_statistics(record)} for record in statistics]
@@ -259,9 +257,8 @@ class MongoTables(Tables):
     # ---- retention
 
     async def next_job(self, after: str) -> str | None:
-        cursor = self._execution.find({"job": {"$gt": after}}, ["job"]).limit(1)
-        documents = await _fetch_sorted(cursor, [("job", 1)])
-        return documents[0]["job"] if documents else None
+        document = await self._execution.find_one({"job": {"$gt": after}}, ["job"], sort=[("job", 1)])
+        return document["job"] if document else None
 
     async def nth_group(self, job: str, states: States, number: int) -> int | None:
         groups: set[int] = set()
@@ -282,14 +279,14 @@ class MongoTables(Tables):
         return await self._find_keys({"job": job, "state": _any_of(states), "ended": {"$lt": before}}, "ended", limit)
 
     async def _find_keys(self, conditions: Document, order: str, limit: int) -> list[ExecutionKey]:
-        cursor = self._execution.find(conditions, ["job", "grp", "attempt", "node"]).limit(limit)
-        documents = await _fetch_sorted(cursor, [(order, 1)])
+        cursor = self._execution.find(conditions, ["job", "grp", "attempt", "node"]).sort(order).limit(limit)
+        documents = await cursor.to_list()
         return [(document["job"], document["grp"], document["attempt"], document["node"]) for document in documents]
 
     async def first_end(self, job: str, states: States) -> TimeNs | None:
         conditions: Document = {"job": job, "state": _any_of(states), "ended": {"$ne": None}}
-        documents = await _fetch_sorted(self._execution.find(conditions, ["ended"]).limit(1), [("ended", 1)])
-        return documents[0]["ended"] if documents else None
+        document = await self._execution.find_one(conditions, ["ended"], sort=[("ended", 1)])
+        return document["ended"] if document else None
 
     async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
         total = 0
@@ -311,10 +308,6 @@ class MongoTables(Tables):
 def is_acknowledged(error: WriteConcernError | BulkWriteError) -> bool:
     """Return whether, in spite of `error`, a quorum has acknowledged what was written."""
     return isinstance(error, BulkWriteError) and not error.details.get("writeConcernErrors")
-
-
-async def _fetch_sorted(cursor: AsyncCursor[Document], order: _SortOrder) -> list[Document]:
-    return await (cursor.sort(list(order)) if order else cursor).to_list()
 
 
 def execution_document(execution: Execution) -> Document:

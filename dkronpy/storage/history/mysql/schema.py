@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from dkronpy.storage.history.sql.tables import same_key
+
 MIGRATIONS: Final = (
     # The tables of SQLite's newest schema (`sqlite/schema.py`). Texts are stored as UTF-8 and compared byte by byte.
     # MySQL can't roll back CREATE TABLE, so each statement can be repeated.
@@ -103,10 +105,6 @@ def _json_int(path: str) -> str:
     return f"cast({_json_text(path)} AS SIGNED)"
 
 
-def _same_key(piece: str) -> str:
-    return " AND ".join(f"{piece}.{column} = e.{column}" for column in ("job", "grp", "attempt", "node"))
-
-
 RUNS_VIEW_SQL: Final = f"""
 CREATE VIEW runs AS SELECT
     {_text_sql("e.job")} AS job,
@@ -129,10 +127,10 @@ CREATE VIEW runs AS SELECT
     coalesce({_text_sql("concat(coalesce(one.data, ''), last.data)")},
         {_text_sql("convert(concat(coalesce(one.data, ''), last.data) USING latin1)")}) AS output
 FROM execution AS e
-LEFT JOIN output AS last ON {_same_key("last")}
-    AND last.start = (SELECT max(p.start) FROM output AS p WHERE {_same_key("p")})
-LEFT JOIN output AS one ON {_same_key("one")}
-    AND one.start = (SELECT max(p.start) FROM output AS p WHERE {_same_key("p")} AND p.start < last.start)
+LEFT JOIN output AS last ON {same_key("last", "e")}
+    AND last.start = (SELECT max(p.start) FROM output AS p WHERE {same_key("p", "e")})
+LEFT JOIN output AS one ON {same_key("one", "e")}
+    AND one.start = (SELECT max(p.start) FROM output AS p WHERE {same_key("p", "e")} AND p.start < last.start)
 """
 """MySQL only avoids reading all rows of a view if its columns have no subqueries. So the column `output` is joined from
 just the last two stored pieces, which hold at least 16 kB. Filters on `job_key` and `state_key` can use the indexes."""

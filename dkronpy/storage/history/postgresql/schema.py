@@ -229,16 +229,12 @@ async def find_missing_changes(connection: Connection) -> list[SchemaChange]:
     if scripts := pending_migrations(MIGRATIONS, version):
         changes += [SchemaChange(script) for script in scripts]
         changes.append(SchemaChange(f"UPDATE dkron_history SET version = {len(MIGRATIONS)}"))
-    if not external_run:
-        changes.append(SchemaChange(EXTERNAL_RUN_TABLE_SQL))
-    if not audit:
-        changes.append(SchemaChange(AUDIT_TABLE_SQL))
-    if is_ours and not version_key:
-        changes.append(SchemaChange(ADD_VERSION_KEY_SQL, NO_PRIMARY_KEY_WARNING))
-    if not execution_key:
-        changes.append(SchemaChange(ADD_EXECUTION_KEY_SQL, NO_PRIMARY_KEY_WARNING))
-    if not view:
-        changes.append(SchemaChange(RUNS_VIEW_SQL, NO_VIEW_WARNING))
-    if not words:
-        changes.append(SchemaChange(TEXT_INDEX_SQL, NO_INDEX_WARNING))
-    return changes
+    unversioned = (
+        (external_run, SchemaChange(EXTERNAL_RUN_TABLE_SQL)),
+        (audit, SchemaChange(AUDIT_TABLE_SQL)),
+        (version_key or not is_ours, SchemaChange(ADD_VERSION_KEY_SQL, NO_PRIMARY_KEY_WARNING)),
+        (execution_key, SchemaChange(ADD_EXECUTION_KEY_SQL, NO_PRIMARY_KEY_WARNING)),
+        (view, SchemaChange(RUNS_VIEW_SQL, NO_VIEW_WARNING)),
+        (words, SchemaChange(TEXT_INDEX_SQL, NO_INDEX_WARNING)),
+    )
+    return changes + [change for exists, change in unversioned if not exists]

@@ -69,12 +69,7 @@ class CommitDraft:
         index_keys = self._keys.index_keys(new)
         # The record itself needs two parts: a guard and a put.
         parts = len(self.guards) + len(self.operations) + 2 + len(index_keys)
-        size = (
-            self.size
-            + 2 * contract.key_bytes(key)
-            + len(record)
-            + sum([contract.key_bytes(index_key) for index_key in index_keys])
-        )
+        size = self.size + 2 * contract.key_bytes(key) + len(record) + sum(map(contract.key_bytes, index_keys))
         if self.operations and not self._fits(parts, size, len(self.days) + 1, max_parts):
             return False
         self._require_absent(key)
@@ -105,17 +100,15 @@ class CommitDraft:
     def has_room_for(self, other: CommitDraft, max_parts: int) -> bool:
         """Return whether this draft and `other` together fit into one commit."""
         parts = len(self.guards) + len(other.guards - self.guards)
-        parts += len(self.operations) + len(other.operations) - len(self._replaced_by(other))
+        parts += len(self.operations) + len(other.operations) - len(self.operations.keys() & other.operations.keys())
         return self._fits(parts, self.size + other.size, len(self.days.keys() | other.days.keys()), max_parts)
 
     def add(self, other: CommitDraft) -> None:
         """Add the changes of a later draft."""
-        self.size += other.size - sum(
-            [contract.operation_bytes(self.operations[key]) for key in self._replaced_by(other)]
-        )
-        self.size -= sum([contract.key_bytes(key) for key in self.guards & other.guards])
-        self.guards |= other.guards
-        self.operations |= other.operations
+        for key in other.guards:
+            self._require_absent(key)
+        for operation in other.operations.values():
+            self._add_operation(operation)
         for state, number in other.totals.items():
             self.totals[state] = self.totals.get(state, 0) + number
         for date, counts in other.days.items():
@@ -123,10 +116,6 @@ class CommitDraft:
         self.changes += other.changes
         self.outputs |= other.outputs
         self.merge_limits |= other.merge_limits
-
-    def _replaced_by(self, other: CommitDraft) -> set[str]:
-        """Return the keys of the operations that a later draft would replace."""
-        return self.operations.keys() & other.operations.keys()
 
     def _put_record(self, new: Execution, key: str, record: bytes, index_keys: Iterable[str]) -> None:
         """Write and count an encoded record, and add its new index keys."""

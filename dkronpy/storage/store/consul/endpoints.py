@@ -133,19 +133,15 @@ class ConsulEndpoints:
         call = self._call_any if priority else self._call
         return await call(_ConsulRequest(path, accepted, body, idempotent=False))
 
-    async def read(self, path: str, body: bytes, *, accepted: Set[int] = _OK_STATUSES) -> ConsulResponse:
-        """Send a PUT that changes nothing. Raises ConsulCallError, or StoreUnavailableError if no endpoint answers."""
+    async def read(self, path: str, body: bytes | None = None, *, accepted: Set[int] = _OK_STATUSES) -> ConsulResponse:
+        """Send a GET, or with a `body` a PUT that changes nothing. Raises what `write` raises."""
         return await self._call(_ConsulRequest(path, accepted, body))
-
-    async def get(self, path: str, *, accepted: Set[int] = _OK_STATUSES) -> ConsulResponse:
-        """Send a GET. Raises ConsulCallError, or StoreUnavailableError if no endpoint answers."""
-        return await self._call(_ConsulRequest(path, accepted))
 
     async def check_version(self) -> None:
         """Raise StoreUnavailableError if Consul is too old or no machine answers. Accept a Consul that hides its
         version, which it does from tokens without `agent:read`."""
         try:
-            answer = await self.get("agent/self")
+            answer = await self.read("agent/self")
             version = msgspec.json.decode(answer.body, type=_ConsulAgentInfo).config.version
         except (ConsulCallError, msgspec.DecodeError) as error:
             log.debug("Consul at %s does not report its version: %s", self._address, error)

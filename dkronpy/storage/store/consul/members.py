@@ -37,7 +37,7 @@ class ConsulMembers:
         """Implement `Store.failing_members`."""
         faults = await find_failing_endpoints(self._addresses, self._endpoints.diagnose)
         try:
-            peers = msgspec.json.decode((await self._endpoints.get("status/peers")).body, type=list[str])
+            peers = msgspec.json.decode((await self._endpoints.read("status/peers")).body, type=list[str])
             if self._may_read_health and len(peers) > 1:
                 faults |= await self._find_unhealthy_servers()
         except (ConsulCallError, msgspec.DecodeError) as error:
@@ -49,7 +49,7 @@ class ConsulMembers:
     async def _find_unhealthy_servers(self) -> dict[str, str]:
         try:
             # 429 means "not healthy". 500 may mean that the autopilot is off, so it is no reason to fail over.
-            response = await self._endpoints.get("operator/autopilot/health", accepted={200, 429, 500})
+            response = await self._endpoints.read("operator/autopilot/health", accepted={200, 429, 500})
         except ConsulCallError as error:
             if error.failure is not CallFailureKind.REJECTED:
                 raise

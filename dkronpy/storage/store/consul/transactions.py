@@ -120,7 +120,7 @@ async def read_tree(endpoints: ConsulEndpoints, *gets: Op, prefix: str) -> list[
     url_safe = _URL_SAFE_PATTERN.match(prefix)
     folder = url_safe[0] if url_safe else ""
     try:
-        names = await endpoints.get(f"kv/{folder}?keys&separator=/&consistent", accepted={200, 404})
+        names = await endpoints.read(f"kv/{folder}?keys&separator=/&consistent", accepted={200, 404})
     except ConsulCallError as error:
         raise StoreUnavailableError(f"Consul did not answer a read: {error}") from error
     if names.filtered:

@@ -163,10 +163,8 @@ class TransactionAttempt:
         self._written = {event.key: event.revision for events in self.events for event in events}
         self._items = self._build_head_items()
         self._head_item_count = len(self._items)
-        done: set[str] = set()
-        for commit in commits:
-            self._items += [self._build_item(commit, key) for key in commit.parts if key not in done]
-            done |= commit.parts.keys()
+        owners = {key: commit for commit in commits for key in commit.parts}
+        self._items += [self._build_item(commit, key) for key, commit in owners.items()]
 
     @property
     def number(self) -> int:

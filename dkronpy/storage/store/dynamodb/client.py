@@ -25,6 +25,7 @@ from dkronpy.storage.store.connections import CallFailureKind, create_tls_contex
 from dkronpy.storage.store.contract import StoreAccess, StoreUnavailableError
 from dkronpy.util.files.text import file_version
 from dkronpy.util.threads import StallSafeReader
+from dkronpy.util.tls.outgoing import client_context
 
 log = logging.getLogger(__name__)
 
@@ -194,7 +195,7 @@ class DynamoDbClient:
         """Create a connection pool. Raises DynamoDbError, and StoreUnavailableError for an unusable certificate."""
         ca, cert, key = self._access.tls_files
         if any(self._access.tls_files):
-            await asyncio.to_thread(create_tls_context, "DynamoDB", self._access)  # checks the files
+            await asyncio.to_thread(create_tls_context, "DynamoDB", self._access, client_context)  # checks the files
         config = AioConfig(
             client_cert=None if cert is None or key is None else (str(cert), str(key)),
             connect_timeout=self._access.timeout,

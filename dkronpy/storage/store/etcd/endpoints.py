@@ -16,13 +16,13 @@ from dkronpy.storage.store.connections import (
     CallFailureKind,
     Failover,
     connect_timeout,
+    create_tls_context,
     find_failing_endpoints,
     parse_endpoints,
 )
 from dkronpy.storage.store.contract import OutcomeUnknownError, StoreAccess, StoreError, StoreUnavailableError
 from dkronpy.util.tasks import translate_spurious_cancel
 from dkronpy.util.tls.grpc import channel_credentials
-from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError
 
 log = logging.getLogger(__name__)
 
@@ -96,14 +96,6 @@ def describe_error(error: rpc.AioRpcError) -> str:
 def raise_if_closed(error_type: type[StoreError] = StoreUnavailableError) -> AbstractContextManager[None]:
     """Raise `error_type` if the connection closes during a call, which grpc signals by cancelling the task."""
     return translate_spurious_cancel(error_type("the connection to etcd was closed"))
-
-
-def load_credentials(access: StoreAccess) -> grpc.ChannelCredentials:
-    """Return credentials for TLS. Raises StoreUnavailableError for a file that can't be used."""
-    try:
-        return channel_credentials("etcd", TlsFiles(*access.tls_files))
-    except UnusableTlsFileError as error:
-        raise StoreUnavailableError(str(error)) from error
 
 
 class EtcdConnection:
@@ -297,7 +289,7 @@ class EtcdEndpoints(Failover[str, EtcdConnection]):
 
     async def _open_connection(self, endpoint: str) -> EtcdConnection:
         if self._tls and not endpoint.startswith(UNIX_SOCKET_PREFIX):
-            credentials = await asyncio.to_thread(load_credentials, self._access)
+            credentials = await asyncio.to_thread(create_tls_context, "etcd", self._access, channel_credentials)
             channel = rpc.secure_channel(endpoint, credentials, options=_CHANNEL_OPTIONS)
         else:
             channel = rpc.insecure_channel(endpoint, options=_CHANNEL_OPTIONS)

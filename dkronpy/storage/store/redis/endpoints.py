@@ -20,6 +20,7 @@ from dkronpy.storage.store.connections import CallFailureKind, Failover
 from dkronpy.storage.store.contract import OutcomeUnknownError, StoreAccess, StoreError, StoreUnavailableError
 from dkronpy.storage.store.redis.data import COMMIT_SCRIPT, PAGE_SCRIPT, STATE_KEY, Command
 from dkronpy.util.net.hosts import join_host_port, split_host_port
+from dkronpy.util.tls.outgoing import client_context
 
 log = logging.getLogger(__name__)
 
@@ -225,7 +226,7 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
     async def _reload_tls(self) -> None:
         """Read the TLS files again. Raises StoreUnavailableError for a file that can't be used."""
         if self._uses_tls:
-            self._tls = await asyncio.to_thread(connections.create_tls_context, "redis", self._access)
+            self._tls = await asyncio.to_thread(connections.create_tls_context, "redis", self._access, client_context)
 
     async def _connect_to(self, endpoint: RedisEndpoint) -> RedisPipeline:
         """Call `_connect_and_check`, and translate its errors into StoreUnavailableError."""
