@@ -20,7 +20,7 @@ from dkronpy.api.base.responses import EXPECTED_ERRORS, HttpError, to_problem
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.storage.catalog.job_names import find_job
+from dkronpy.storage.catalog.job_names import find_job, find_new_name
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writing import REQUEST_ORIGIN
 
@@ -113,7 +113,7 @@ class ApiMiddleware:
             refusal = to_problem(error)
             if "unrouted" not in request.match_info:
                 audit_refusal(self._services.catalog.auditor, self._mirror, request, refusal.status)
-            return refusal
+            return _with_new_name(refusal, request, self._mirror) if refusal.status == 404 else refusal
         if isinstance(error, web.HTTPException):
             return _no_route(request) if error.status == 404 else HttpError(error.status, error.text or error.reason)
         if isinstance(error, web.RequestPayloadError):
@@ -157,6 +157,16 @@ def _use_current_name(request: web.Request, mirror: Mirror) -> None:
         stored = find_job(mirror, path["job"])
         if stored is not None and caller(request).access.allows(Permission.VIEW, stored.value.name, stored.value):
             path["job"] = stored.value.name
+
+
+def _with_new_name(error: HttpError, request: web.Request, mirror: Mirror) -> HttpError:
+    """Return a 404 that gives the new name of the job in the path, if it was renamed and the caller may see it."""
+    old = request.match_info.get("job")
+    if old and required_permission(request) is not _PUBLIC:
+        new = find_new_name(mirror, old)
+        if new and caller(request).access.allows(Permission.VIEW, new, mirror.jobs[new].value):
+            return HttpError(404, f"job {old!r} was renamed to {new!r}, where its runs continue: use that name")
+    return error
 
 
 def _loggable_path(request: web.Request) -> str:

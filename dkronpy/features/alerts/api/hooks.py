@@ -48,13 +48,14 @@ class AlertHooks(ApiHooks):
 
     def rename_notices(self, scope: CallerScope, old: Job, new: Job) -> Iterable[str]:
         channels = {name: stored.value.channel for name, stored in self._channels.items()}
-        before, after = (set(job_recipients(job, channels)) for job in (old, new))
+        before = set(job_recipients(old, channels))
+        after = set(job_recipients(new, channels))
         for name in sorted(before ^ after):
             channel = f"channel {name!r}" if scope.sees_channel(name) else "another team's channel"
             yield f"{channel} is {'now' if name in after else 'no longer'} notified about it, by the channels' rules"
         for id, silence in sorted(self._mirror.table(SILENCES).items()):
-            covered, covers = (matches_any_pattern(job.name, silence.value.jobs) for job in (old, new))
-            if covers != covered and old.name not in silence.value.jobs:
+            covers = matches_any_pattern(new.name, silence.value.jobs)
+            if covers != matches_any_pattern(old.name, silence.value.jobs) and old.name not in silence.value.jobs:
                 yield f"silence {id} {'now' if covers else 'no longer'} covers it"
 
     def has_mail_server(self, settings: Settings) -> bool:

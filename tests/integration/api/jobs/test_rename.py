@@ -236,3 +236,15 @@ async def test_a_history_that_is_down_only_delays_the_runs_and_the_next_rename(
     await answer(rename(api, "b", "c"))
     await first
     assert [run["output"] for run in await answer(api.get("/v1/jobs/c/executions"))] == ["done"]
+
+
+async def test_the_old_name_points_to_the_new_one_for_those_who_may_see_it(signed_in: SignedIn) -> None:
+    await signed_in.role("team", level="editor", jobs=["a-*"])
+    ann = await signed_in.token("ann", "team")
+    await signed_in.job("a-1")
+    link = await answer(signed_in.admin.post("/v1/jobs/a-1/links", json={}))
+    await answer(rename(signed_in.admin, "a-1", "a-2"))
+    await answer(rename(signed_in.admin, "a-2", "b-1"))
+    assert "b-1" in await problem(await signed_in.admin.get(f"/v1/jobs/a-1/runs/{NOW}"), 404)
+    assert "b-1" not in await problem(await ann.get(f"/v1/jobs/a-1/runs/{NOW}"), 404)
+    assert "b-1" not in await problem(await ann.post(f"{link['path']}x"), 404)
