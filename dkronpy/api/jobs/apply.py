@@ -26,24 +26,22 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.api.jobs import apply_plan, validation
 from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
+from dkronpy.api.jobs.calendars import parse_calendar
 from dkronpy.api.jobs.placement import Placements, PlacementSchema, refusal_warnings
 from dkronpy.api.jobs.rename import check_rename, rename_job
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
+from dkronpy.core.model.calendar import CalendarRecord, CalendarRevision
 from dkronpy.core.model.job import TIMING_FIELDS, Job
 from dkronpy.core.model.requests import ApplyRequest
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
-from dkronpy.core.planner.timing.calendars import prepare_calendar
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
-from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.document import diff_documents
-from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError, OwnedByDirectoryError
@@ -135,9 +133,9 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         200: What happened to each job. The server sends it while it writes the jobs."""
         if not (body.dry_run or caller(request).access.allows(Permission.EDIT)):
             raise forbidden(Permission.EDIT)
-        names = validation.find_outdated_servers(self._cluster.members(), RELEASES_UP_TO_0_3)
-        if body.applied_set and names:
-            raise invalid("applied_set", f"servers of an earlier release don't know sets: upgrade {', '.join(names)}")
+        outdated = ", ".join(validation.find_outdated_servers(self._cluster.members(), RELEASES_UP_TO_0_3))
+        if body.applied_set and outdated:
+            raise invalid("applied_set", f"servers of an earlier release don't know sets: upgrade {outdated}")
         placements = Placements(self._services, self._context.scope(request).members)
         batches = await self._plan(request, body, placements, preview=body.dry_run and preview)
         exclusions = await preview_exclusions(self._context, body.calendars) if body.dry_run else None
@@ -174,7 +172,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         """Return what to do, in batches to be written one after the other. Raises SpecError."""
         visibility = self._visibility_of(request)
         scope = self._context.scope_of(visibility)
-        # Copied first, so that a job that somebody applies in the meantime is not pruned.
+        # `others` are the stored jobs that the request doesn't name. They are copied before the validation, so that a
+        # job that somebody applies in the meantime is not pruned.
         others: dict[str, Versioned[Job]] = {} if preview and not body.prune else {**visibility.jobs}
         plans, batches = await self._validate(request, body)
         for name, plan in plans.items():
@@ -353,11 +352,8 @@ async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) 
     records = dict(context.exclusions.records)
     for name, data in calendars.items():
         try:
-            calendar = parse_document(Calendar, add_time_offsets(data))
             # Large calendars take a while to read.
-            calendar = await asyncio.to_thread(prepare_calendar, calendar, context.services.now())
-        except ScheduleError as error:
-            raise SpecError([(f"calendars.{name}.{error.field}", str(error))]) from None
+            calendar = await asyncio.to_thread(parse_calendar, data, context.services.now())
         except SpecError as error:
             raise SpecError([(f"calendars.{name}.{field}", message) for field, message in error.errors]) from None
         if name not in records or records[name].calendar != calendar:

@@ -89,7 +89,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
     @route("POST /v1/calendar/preview", Permission.SIGN_IN)
     async def preview_calendar(self, request: Request, data: _CalendarBody, count: FireCount) -> ExcludedTimesSchema:
         """The times of the coming year that any calendar excludes, without creating it."""
-        return await self._list_times(count, lambda now: _parse_calendar(data, now))
+        return await self._list_times(count, lambda now: parse_calendar(data, now))
 
     async def _list_times(self, count: int, read: Callable[[int], Calendar]) -> ExcludedTimesSchema:
         now = self._now()
@@ -133,7 +133,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
             errors.append(("name", str(error)))
         now = self._now()
         try:
-            calendar = _parse_calendar(data, now)
+            calendar = parse_calendar(data, now)
         except SpecError as error:
             raise SpecError(errors + error.errors) from None
         if errors:
@@ -146,7 +146,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
         return calendar, CalendarReviewSchema(msgspec.convert(events, CalendarEventsSchema), warnings or UNSET)
 
 
-def _parse_calendar(data: JsonObject, now: TimeNs) -> Calendar:
+def parse_calendar(data: JsonObject, now: TimeNs) -> Calendar:
     """Return a calendar as it is stored. Raises SpecError with every problem."""
     calendar = parse_document(Calendar, add_time_offsets(data))
     errors: list[tuple[str, str]] = []

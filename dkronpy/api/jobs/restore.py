@@ -29,7 +29,7 @@ from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writing import OwnedByDirectoryError
 from dkronpy.util.plain_text import join_names
@@ -148,22 +148,14 @@ class RestoreRoutes(ContextResource, tag="jobs"):
             state = state_of(self._mirror, name)
             return restore_counters(state, counters[name]) != state
 
-        def on_change(changes: Sequence[RecordChange]) -> None:
-            written = {change.name for change in changes if change.kind == "states"}
-            pending.difference_update([name for name in written & pending if not is_pending(name)])
-            if not pending:
-                complete.set()
-
-        complete = asyncio.Event()
-        if pending := set(filter(is_pending, counters)):
-            unsubscribe = self._mirror.subscribe(on_change)
-            try:
-                async with asyncio.timeout(LEADER_TIMEOUT_SECONDS):
-                    await complete.wait()
-            except TimeoutError:
-                log.warning("no leader has added the counters of %d restored jobs yet", len(pending))
-            finally:
-                unsubscribe()
+        pending = [*filter(is_pending, counters)]
+        try:
+            async with asyncio.timeout(LEADER_TIMEOUT_SECONDS):
+                for name in pending:
+                    while is_pending(name):
+                        await self._mirror.wait_for_revision(self._mirror.revision + 1)
+        except TimeoutError:
+            log.warning("no leader has added the counters of %d restored jobs yet", sum(map(is_pending, pending)))
 
 
 def _format_success(name: str, lacks: Sequence[str]) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import sanitize
@@ -13,7 +13,10 @@ from dkronpy.client import ClientError
 if TYPE_CHECKING:
     from dkronpy.client import Execution
 
-_UNFINISHED_QUERY: Final = {"status": "queued,dispatched,running", "output_size_limit": "0"}
+
+def list_unfinished(context: CommandContext, job: str) -> list[Execution]:
+    """Return the job's unfinished executions, newest first. Ending them in this order starts none that waits."""
+    return [*context.client.executions(job, {"status": "queued,dispatched,running", "output_size_limit": "0"})]
 
 
 def note_deleted(context: CommandContext, job: str) -> None:
@@ -22,8 +25,7 @@ def note_deleted(context: CommandContext, job: str) -> None:
 
 
 def note_disabled(context: CommandContext, job: str) -> None:
-    # The newest come first, so ending them in this order starts none that waits.
-    unfinished = _fetch(context, job, lambda: context.client.executions(job, _UNFINISHED_QUERY))
+    unfinished = _fetch(context, job, lambda: list_unfinished(context, job))
     if any(each["trigger"] == "backfill" for each in unfinished):
         context.note(f"The backfill of {job} continues. To end it: dkron backfill cancel {job}")
     continuing = [each for each in unfinished if each["attempt"] or each["trigger"] not in ("schedule", "parent")]

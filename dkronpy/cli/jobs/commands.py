@@ -242,9 +242,10 @@ def _note_consequences(context: CommandContext, job: Job) -> None:
 
 
 def kill_job(context: CommandContext, arguments: Namespace) -> None:
+    from dkronpy.cli.base.unfinished_runs import list_unfinished
+
     name = arguments.name
-    # The newest come first, so ending them in this order starts none that waits.
-    unfinished = [*context.client.executions(name, {"status": "queued,dispatched,running", "output_size_limit": "0"})]
+    unfinished = list_unfinished(context, name)
 
     def kill_each() -> Iterator[Execution]:
         for execution in unfinished:

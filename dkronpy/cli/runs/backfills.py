@@ -96,8 +96,5 @@ def list_backfills(context: CommandContext, _arguments: Namespace) -> None:
 def cancel_backfill(context: CommandContext, arguments: Namespace) -> None:
     backfill = context.client.cancel_backfill(arguments.name)
     remaining = backfill["total"] - backfill["started"]
-    in_flight = f"it has {pluralize(backfill['in_flight'], 'run')} in flight"
-    message = (
-        f"The backfill of {arguments.name} is cancelled: {pluralize(remaining, 'fire')} will not run; {in_flight}."
-    )
-    context.output.print_result(backfill, message)
+    rest = f"{pluralize(remaining, 'fire')} will not run; it has {pluralize(backfill['in_flight'], 'run')} in flight"
+    context.output.print_result(backfill, f"The backfill of {arguments.name} is cancelled: {rest}.")

@@ -125,10 +125,6 @@ def name_trigger(execution: Execution) -> str:
     return "rerun" if execution.get("rerun_of") else execution["trigger"]
 
 
-def _format_exit_code(execution: Execution) -> str:
-    return "" if execution["exit_code"] is None else str(execution["exit_code"])
-
-
 def build_execution_listing(now: datetime) -> Listing:
     return Listing(
         Column("JOB", "job_name", drop_rank=1, min_width=20),
@@ -141,7 +137,7 @@ def build_execution_listing(now: datetime) -> Listing:
             "DELAY", lambda execution: format_seconds(execution.get("delay_seconds")), drop_rank=6, align_right=True
         ),
         Column("TOOK", lambda execution: _format_duration(execution, now), drop_rank=3, align_right=True),
-        Column("EXIT", _format_exit_code, drop_rank=4, align_right=True),
+        Column("EXIT", lambda execution: format_cell(execution["exit_code"]), drop_rank=4, align_right=True),
         Column("CHECK", lambda execution: execution.get("check", ""), drop_rank=4, style=state_style),
         Column("CAUSE", describe_cause, drop_rank=5, min_width=12),
         Column("NODE", "node_name", drop_rank=7),
@@ -216,7 +212,7 @@ def show_execution(context: CommandContext, arguments: Namespace) -> None:
         Detail("Node", execution["node_name"]),
         Detail("Declined by", "\n".join(f"{one['node']}: {one['reason']}" for one in execution.get("declined", ()))),
         Detail("Attempt", str(execution["attempt"] or "")),
-        Detail("Exit code", _format_exit_code(execution)),
+        Detail("Exit code", format_cell(execution["exit_code"])),
         Detail("Environment", format_pairs(execution["env"])),
         Detail("Returned", format_cell(execution.get("return_data"))),
         Detail("Replaced", "\n".join(execution["replaced"])),

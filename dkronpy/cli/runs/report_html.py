@@ -8,6 +8,7 @@ from html import escape
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
+from dkronpy.cli.base.output import format_cell
 from dkronpy.cli.base.terminal import format_seconds, format_time
 from dkronpy.cli.jobs.details import describe_idle_state, describe_script
 from dkronpy.cli.runs.executions import describe_cause, format_past_time, name_trigger
@@ -131,7 +132,7 @@ def render_run_page(site: ReportSite, run: Execution, output: str, omission_note
     facts = [
         ("Job", site.link_to_job(run["job_name"], "../")),
         ("State", _render_state(run["state"]) + (f" ({_render_state(run['check'])})" if run.get("check") else "")),
-        ("Exit code", "" if run["exit_code"] is None else str(run["exit_code"])),
+        ("Exit code", format_cell(run["exit_code"])),
         ("Error", escape(run["error"])),
         ("Node", escape(run["node_name"])),
         ("Trigger", escape(" ".join(filter(None, (_describe_trigger(run), run.get("trigger_description")))))),
@@ -200,7 +201,7 @@ def _render_runs(site: ReportSite, runs: Iterable[Execution], root: str, *, job:
             *((site.link_to_job(run["job_name"], root),) if job else ()),
             site.link_to_run(run, root, format_time(run["fire_time"])),
             _render_state(run.get("check") or run["state"]),
-            "" if run["exit_code"] is None else str(run["exit_code"]),
+            format_cell(run["exit_code"]),
             format_seconds(measure_seconds(run)),
             escape(run["node_name"]),
             escape(_describe_trigger(run)),

@@ -5,16 +5,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.jobs.details import describe_placement
 from dkronpy.cli.jobs.schedules import describe_fire
 from dkronpy.util.plain_text import join_names
-
-if TYPE_CHECKING:
-    pass
 
 _DIFF_STYLES: Final = {"-": "red", "+": "green", " ": "dim", "@": "cyan"}
 _MAX_PRINTED_WARNINGS: Final = 20

@@ -186,9 +186,7 @@ def _send_jobs(
                 if len(jobs) >= _MIN_JOBS_FOR_PROGRESS:
                     progress.update(len(jobs))
                 rows = _apply(context, [job.value for job in jobs], dry_run=dry_run, **options, **pending_objects)
-    except Refused as error:
-        if error.status != 400 or not error.errors:
-            raise
+    except InvalidJobError as error:
         problems += [locate_problem(_OPTIONS_BY_FIELD.get(field, field), text, jobs) for field, text in error.errors]
     if problems:
         outcome = "nothing was written" if dry_run or not plans else "no job was written"
@@ -197,6 +195,7 @@ def _send_jobs(
 
 
 def _apply(context: CommandContext, jobs: Sequence[Mapping[str, Any]], **options: Any) -> list[Applied]:
+    """Raises InvalidJobError, or CommandError if the server is too old for the request."""
     if any(job.get("shadow") for job in jobs):
         require_shadow_support(context)
     try:
@@ -205,18 +204,24 @@ def _apply(context: CommandContext, jobs: Sequence[Mapping[str, Any]], **options
         message = f"{context.client.url} runs an older version, which can't check jobs in this way: upgrade it"
         raise CommandError(message, ExitCode.FAILED) from None
     except Refused as error:
-        for field in (field for field, message in error.errors if message.startswith("unknown field")):
-            name = _OPTIONS_BY_FIELD.get(field) or JOB_INDEX_PATTERN.sub("", field)
-            if field in _OPTIONS_BY_FIELD or name in ("intended", "renamed_from"):
-                raise CommandError(f"{context.client.url} runs an older version without {name}: upgrade it") from None
-        for option in ("script", "env_file"):
-            if any(field.endswith(f".{option}") for field, _ in error.errors) and not _knows_option(context, option):
-                raise CommandError(f"{context.client.url} runs an older version without {option}: upgrade it") from None
-        raise
+        if error.status != 400 or not error.errors:
+            raise
+        if feature := _find_unsupported_feature(context, error.errors):
+            raise CommandError(f"{context.client.url} runs an older version without {feature}: upgrade it") from None
+        raise InvalidJobError(error.errors) from error
 
 
-def _knows_option(context: CommandContext, name: str) -> bool:
-    return any(option["name"] == name for option in context.client.executor("shell")["options"])
+def _find_unsupported_feature(context: CommandContext, errors: Sequence[tuple[str, str]]) -> str:
+    """Return the option or field that the server has rejected only because it is too old for it, or ""."""
+    for field, message in errors:
+        name = JOB_INDEX_PATTERN.sub("", field)
+        if message.startswith("unknown field") and (field in _OPTIONS_BY_FIELD or name in ("intended", "renamed_from")):
+            return _OPTIONS_BY_FIELD.get(field, name)
+    for name in ("script", "env_file"):
+        is_rejected = any(field.endswith(f".{name}") for field, _ in errors)
+        if is_rejected and all(option["name"] != name for option in context.client.executor("shell")["options"]):
+            return name
+    return ""
 
 
 class InvalidJobError(Exception):
@@ -231,9 +236,7 @@ def check_job(context: CommandContext, job: Mapping[str, Any], secrets: Sequence
     """Validate a job on the server as if `secrets` existed, and return what would change. Raises InvalidJobError."""
     try:
         return _apply(context, [job], dry_run=True, secrets=secrets)[0]
-    except Refused as error:
-        if error.status != 400 or not error.errors:
-            raise
+    except InvalidJobError as error:
         problems = [(JOB_INDEX_PATTERN.sub("", field), message) for field, message in error.errors]
         raise InvalidJobError(problems) from error
 
