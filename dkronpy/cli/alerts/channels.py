@@ -171,7 +171,7 @@ _LISTING = Listing(
     Column("DESCRIPTION", "description", drop_rank=2),
     Column("QUIET", lambda channel: ", ".join(map(format_blackout, channel["quiet"])), drop_rank=3),
     Column("ESCALATES", lambda channel: format_escalation(channel.get("escalate")), drop_rank=4),
-    keys="name type target default cluster rules quiet limit fault description unused receives",
+    keys="name type target default cluster rules quiet limit fault description unused",
 )
 
 
