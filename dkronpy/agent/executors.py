@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from typing import Final
 
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
 from dkronpy.plugins import packaged
+from dkronpy.util.tasks import wait_for_event
 from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
@@ -63,8 +63,7 @@ class ExecutorScanner:
     async def run(self) -> None:
         """Scan regularly until cancelled."""
         while True:
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._scan_requested.wait(), SCAN_INTERVAL_SECONDS)
+            await wait_for_event(self._scan_requested, SCAN_INTERVAL_SECONDS)
             self._scan_requested.clear()
             if await self._scan():
                 self._on_change()

@@ -36,6 +36,7 @@ from dkronpy.runner.supervisor import ExecutionListener, ProcessSupervisor
 from dkronpy.runner.system.process import read_boot_id
 from dkronpy.runner.system.users import JobUser, needs_user_lookup
 from dkronpy.runner.takeover import RunnerTakeover, find_unacknowledged
+from dkronpy.util.tasks import cancel_and_wait
 
 log = logging.getLogger(__name__)
 
@@ -161,10 +162,8 @@ class ExecutionManager(ExecutionListener):
 
     async def close(self) -> None:
         """Leave the processes and the journal to the next runner."""
-        tasks = [task for each in self.unacknowledged for task in (each.user_lookup, each.http_task) if task]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        tasks = [task for each in self.unacknowledged for task in (each.user_lookup, each.http_task)]
+        await cancel_and_wait(*tasks)
         await self._http.close()
         self.flush_journal()
         self._journal.close()

@@ -1,4 +1,4 @@
-"""Tasks that must not end unnoticed, even if a library cancels them by mistake."""
+"""Waits for events and cancelled tasks, and runs tasks that must not end unnoticed, even if a library cancels them."""
 
 from __future__ import annotations
 
@@ -8,6 +8,22 @@ from contextlib import contextmanager
 from typing import Any
 
 _Work = Coroutine[Any, Any, object]
+
+
+async def wait_for_event(event: asyncio.Event, timeout_seconds: float | None) -> bool:
+    """Wait until the event is set. Return False if the time runs out first."""
+    try:
+        async with asyncio.timeout(timeout_seconds):
+            return await event.wait()
+    except TimeoutError:
+        return False
+
+
+async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
+    """Cancel the tasks that exist, and wait until they have ended. Their results and exceptions are dropped."""
+    for task in filter(None, tasks):
+        task.cancel()
+    await asyncio.gather(*filter(None, tasks), return_exceptions=True)
 
 
 class TaskEndedError(Exception):

@@ -23,6 +23,7 @@ from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.reports.processors.syslog import connect_to_syslog, local_header, send_lines
 from dkronpy.runner.spool import replace_file
 from dkronpy.util.logs import FirstFailureLogger
+from dkronpy.util.tasks import wait_for_event
 from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
@@ -97,9 +98,7 @@ class AuditArchive:
                 continue
             self.fault = None
             failures.succeeded()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(0 if self._stopping else PROBE_INTERVAL_SECONDS):
-                    await self._wakeup.wait()
+            await wait_for_event(self._wakeup, 0 if self._stopping else PROBE_INTERVAL_SECONDS)
 
     def _set_fault(self, reason: str | None = None) -> None:
         self.fault = f"acts can't be written to {self._target}: {reason or 'it does not answer'}"

@@ -25,6 +25,7 @@ from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import ExecutionQuery, History, StoredOutput, decode_cursor, encode_cursor
 from dkronpy.storage.history.rules import is_deleted_until, newest_first
 from dkronpy.storage.history.search import NO_CRITERIA, SearchCriteria, filter_executions, search
+from dkronpy.util.tasks import wait_for_event
 
 _OUTPUT_TIMEOUT_SECONDS: Final = 1.0
 _POLL_INTERVAL_SECONDS: Final = 0.05
@@ -162,9 +163,8 @@ class ExecutionReader:
         with self._feed.follow(execution.key) as grown:
             while (await self._history.read_output(*execution.key, offset=-1, limit=1)).size < execution.output_size:
                 grown.clear()
-                with suppress(TimeoutError):
-                    # Only the leader is notified of new output. Other servers have to poll.
-                    await asyncio.wait_for(grown.wait(), _POLL_INTERVAL_SECONDS)
+                # Only the leader is notified of new output. Other servers have to poll.
+                await wait_for_event(grown, _POLL_INTERVAL_SECONDS)
 
     def _skip_deleted(self, query: ExecutionQuery, criteria: SearchCriteria) -> tuple[ExecutionQuery, SearchCriteria]:
         """Return the query without the runs of deleted jobs whose names are in use again."""

@@ -12,6 +12,7 @@ from typing import Final
 from aiohttp.web import Request, StreamResponse
 
 from dkronpy.api.base.responses import HttpError
+from dkronpy.util.tasks import wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -79,12 +80,8 @@ class SseStream:
         for example because the client's roles have changed."""
         # `end` has to wake whichever event is being awaited.
         self._wake = event
-        if not self._ended:
-            try:
-                async with asyncio.timeout(KEEP_ALIVE_SECONDS):
-                    await event.wait()
-            except TimeoutError:
-                await self._response.write(b": keep-alive\n\n")
+        if not self._ended and not await wait_for_event(event, KEEP_ALIVE_SECONDS):
+            await self._response.write(b": keep-alive\n\n")
         event.clear()
         return not self._ended and self._is_admitted()
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 
 import msgspec
 
@@ -39,7 +38,7 @@ from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.runner.spool import SEGMENT_BYTES
 from dkronpy.storage.catalog.mirror import RecordChange, Versioned
 from dkronpy.util.periodic import run_periodically
-from dkronpy.util.tasks import start_critical_task
+from dkronpy.util.tasks import start_critical_task, wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -190,7 +189,7 @@ class Leader:
                 await wait_for_mirror(resources, self._committer.revision)
                 return
             if (wait := self._delay_for_pending_starts(now)) > 0:
-                await self._sleep(wait)
+                await wait_for_event(self._wake, wait)
                 continue
             scheduler.members = resources.members()
             scheduler.suspected = resources.suspected()
@@ -203,7 +202,7 @@ class Leader:
             if step is None:
                 wake_at = scheduler.wake_at(now)
                 wait = MAX_SLEEP_SECONDS if wake_at is None else max(wake_at - resources.now(), 0) / 1e9
-                await self._sleep(min(wait, MAX_SLEEP_SECONDS))
+                await wait_for_event(self._wake, min(wait, MAX_SLEEP_SECONDS))
                 continue
             await self._committer.commit(step)
             self._apply_step(step, sessions)
@@ -287,7 +286,7 @@ class Leader:
             if all(member.name in self.sessions.spools for member in self._resources.members() if member.is_alive):
                 return
             self._wake.clear()
-            await self._sleep(remaining)
+            await wait_for_event(self._wake, remaining)
 
     def _clock_was_set(self, now: TimeNs) -> bool:
         """Return whether this clock was set, or another server has written edits with a clock that is ahead."""
@@ -313,12 +312,6 @@ class Leader:
         head = self._scheduler.timeline.peek()
         if head is None or head[0] - self._resources.now() > EDIT_BATCH_DELAY_SECONDS * 1e9:
             await asyncio.sleep(EDIT_BATCH_DELAY_SECONDS)
-
-    async def _sleep(self, seconds: float) -> None:
-        """Wait for an input, at most this long."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._wake.wait()
 
     # ---- checks
 

@@ -21,6 +21,7 @@ from dkronpy.runner.slots import RunnerSlot
 from dkronpy.runner.spool import output_directory, read_output, spool_name
 from dkronpy.runner.system.capabilities import enable_inheritance
 from dkronpy.runner.system.watch import ProcessWatch
+from dkronpy.util.tasks import wait_for_event
 
 _MAX_CONNECT_ATTEMPTS: Final = 20
 _RETRY_DELAY_SECONDS: Final = 0.1
@@ -121,9 +122,7 @@ class RunnerClient:
         if (watch := self._watches.get(runner)) is not None:
             ended = asyncio.Event()
             watch.on_end(ended.set)
-            try:
-                await asyncio.wait_for(ended.wait(), EXIT_TIMEOUT_SECONDS)
-            except TimeoutError:
+            if not await wait_for_event(ended, EXIT_TIMEOUT_SECONDS):
                 return ""
             code = watch.read_zombie_exit_code() or await watch.exit_code(EXIT_CODE_TIMEOUT_SECONDS)
         if not (cause := read_cause(self._spool_dir)):

@@ -7,7 +7,7 @@ import logging
 import random
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -28,6 +28,7 @@ from dkronpy.core.model.nodes.store_id import generations_by_member
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.kinds import OnJoin
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.util.tasks import wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -233,9 +234,7 @@ class ReplicationContext:
         self._woken.set()
 
     async def sleep(self, seconds: float) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._woken.wait()
+        await wait_for_event(self._woken, seconds)
         self._woken.clear()
 
     @asynccontextmanager

@@ -13,6 +13,7 @@ from typing import Final
 from dkronpy.cluster.replication.data_directory import Membership, StoreStage
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Page, Put, Store, StoreEntry, StoreEvent
+from dkronpy.util.tasks import cancel_and_wait
 
 _MAX_REVISIONS_PER_STORE: Final = 1 << 40
 _MOVED_MESSAGE: Final = "the store has moved"
@@ -157,8 +158,7 @@ class MovableStore(Store):
             yield StoreCopy(last_revision + offset, revisions)
         finally:
             self._writable.set()
-            watch_task.cancel()
-            await asyncio.gather(watch_task, return_exceptions=True)
+            await cancel_and_wait(watch_task)
 
 
 async def write_all(store: Store, pairs: Iterable[tuple[str, bytes | None]]) -> dict[str, int]:

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST
 from dkronpy.core.values.units import DurationNs, TimeNs
+from dkronpy.util.tasks import cancel_and_wait
 
 # ---- Mutual authentication with the cluster's key, and encryption of what follows.
 #
@@ -300,9 +301,7 @@ async def run_channel(
         for task in done:
             task.result()
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)
 
 
 @asynccontextmanager
@@ -320,8 +319,7 @@ async def message_stream(channel: RpcChannel[In]) -> AsyncGenerator[AsyncGenerat
         async with aclosing(read()) as messages:
             yield messages
     finally:
-        writing.cancel()
-        await asyncio.gather(writing, return_exceptions=True)
+        await cancel_and_wait(writing)
 
 
 async def client_handshake(

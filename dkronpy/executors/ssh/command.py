@@ -16,6 +16,7 @@ import asyncssh
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.ssh.login import SSH_FAILURE_EXIT_CODE
+from dkronpy.util.tasks import wait_for_event
 
 _BOOTSTRAP_COMMAND: Final = (
     """exec /bin/sh -c 'eval "$1"' sh 'kill -s 0 -- -$$ 2>/dev/null || """
@@ -99,8 +100,7 @@ class RemoteCommand(asyncssh.SSHClientSession[bytes]):
         """Wait for the end of the output, but not for a process that the command has left behind."""
         for _ in range(_MAX_TRAILING_CHECKS):
             size = self._output_bytes
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._closed.wait(), _QUIET_PERIOD_SECONDS)
+            await wait_for_event(self._closed, _QUIET_PERIOD_SECONDS)
             if self._closed.is_set() or self._output_bytes == size:
                 return
         sys.stdout.write("dkron: output cut here: a process that the command left behind is still writing\n")
@@ -135,8 +135,7 @@ class RemoteCommand(asyncssh.SSHClientSession[bytes]):
         for name, wait in (("TERM", grace), ("KILL", _QUIET_PERIOD_SECONDS)):
             if wait and self._channel is not None and not self._finished.is_set():
                 self._channel.send_signal(name)
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(self._finished.wait(), wait)
+                await wait_for_event(self._finished, wait)
 
     def _set_result(self, code: int | None, problem: str = "") -> None:
         if not self._finished.is_set():

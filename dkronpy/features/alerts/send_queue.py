@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Mapping
-from contextlib import suppress
 from dataclasses import InitVar, dataclass
 from typing import Any, Final, TypeAlias
 
@@ -18,7 +17,7 @@ from msgspec.structs import replace
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.state.outbox import DeliveryResult, due_in_send_order
-from dkronpy.util.tasks import start_critical_task
+from dkronpy.util.tasks import start_critical_task, wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -64,9 +63,7 @@ class SendQueue:
                         del self._waiting[id]  # a failed attempt returns through `update`
                         delivery = self._deliver(id, notification)
                         start_critical_task(group, delivery, f"notification {id}", may_end=lambda: True)
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(POLL_INTERVAL_SECONDS):
-                        await self._wake.wait()
+                await wait_for_event(self._wake, POLL_INTERVAL_SECONDS)
 
     async def _deliver(self, id: str, notification: Notification) -> None:
         delivery = await self.send(id, notification)

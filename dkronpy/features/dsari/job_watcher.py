@@ -6,7 +6,6 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -26,6 +25,7 @@ from dkronpy.features.dsari.values import DsariConfigError
 from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.tasks import wait_for_event
 from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
@@ -254,14 +254,9 @@ class JobWatcher:
                     force = False
                 else:
                     applied = None
-                    await self._sleep(RETRY_DELAY_SECONDS)
+                    await wait_for_event(self._reload, RETRY_DELAY_SECONDS)
             previous = current
-            await self._sleep(POLL_INTERVAL_SECONDS)
-
-    async def _sleep(self, seconds: float) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._reload.wait()
+            await wait_for_event(self._reload, POLL_INTERVAL_SECONDS)
 
     async def _sync(self, *, force: bool) -> bool:
         """Read the directory and apply it. Returns false if that must be repeated."""

@@ -7,7 +7,6 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -30,6 +29,7 @@ from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Store, StoreEntry, StoreEvent
 from dkronpy.util.backoff import Backoff
+from dkronpy.util.tasks import wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -276,9 +276,7 @@ class Mirror:
                 self.healthy = False
                 delay = backoff.next_delay()
                 log.debug("the store can't be watched: %s; trying again in %.1f s", error, delay)
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(delay):
-                        await self._retry_requested.wait()
+                await wait_for_event(self._retry_requested, delay)
             finally:
                 self.healthy = False
 

@@ -13,6 +13,7 @@ from typing import Protocol, TypeAlias
 
 from dkronpy.storage.store.connections import WatchRetry
 from dkronpy.storage.store.contract import CompactedError, StoreError, StoreEvent, StoreUnavailableError
+from dkronpy.util.tasks import cancel_and_wait
 
 log = logging.getLogger(__name__)
 
@@ -202,8 +203,7 @@ class Watches:
         self._closing.set()
         if self._feed_task is not None and self._feed is not None:
             self._feed.close()
-            self._feed_task.cancel()
-            await asyncio.gather(self._feed_task, return_exceptions=True)
+            await cancel_and_wait(self._feed_task)
 
     def _ensure_feed(self, position: int) -> ChangeFeed:
         """Return the feed. If there is none, start one after `position`."""

@@ -16,6 +16,7 @@ from aiohttp import web
 from aiohttp.typedefs import Handler
 
 from dkronpy.util.periodic import run_periodically
+from dkronpy.util.tasks import cancel_and_wait
 from dkronpy.util.threads import DaemonThreadPool
 from dkronpy.util.tls.pem import BadCertificateError, format_utc_time
 
@@ -73,9 +74,7 @@ class TlsPort:
             self._resume_timer.cancel()
         self._loop.remove_reader(self._listener)
         self._listener.close()
-        for task in self._handshakes:
-            task.cancel()
-        await asyncio.gather(*self._handshakes, return_exceptions=True)
+        await cancel_and_wait(*self._handshakes)
 
     def _listen(self) -> None:
         self._loop.add_reader(self._listener, self._accept)

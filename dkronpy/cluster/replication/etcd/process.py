@@ -22,6 +22,7 @@ from dkronpy.cluster.replication.data_directory import ReplicationError
 from dkronpy.cluster.replication.etcd.versions import INSTALL_ADVICE, MIN_ETCD_VERSION, minor_version
 from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.system.watch import ProcessWatch
+from dkronpy.util.tasks import wait_for_event
 
 STOP_TIMEOUT_SECONDS: Final = 3.0
 MAX_LOG_BYTES: Final = 5 << 20
@@ -190,10 +191,7 @@ class EtcdProcess:
         """Ask the process to end, and kill it after `seconds`."""
         self._should_run = False
         self._send_signal(signal.SIGTERM)
-        try:
-            async with asyncio.timeout(seconds):
-                await self._ended.wait()
-        except TimeoutError:
+        if not await wait_for_event(self._ended, seconds):
             self._send_signal(signal.SIGKILL)
             await self._ended.wait()
 

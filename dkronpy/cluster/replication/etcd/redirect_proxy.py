@@ -11,6 +11,8 @@ import logging
 from collections.abc import Callable, Mapping
 from urllib.parse import urlsplit
 
+from dkronpy.util.tasks import cancel_and_wait
+
 log = logging.getLogger(__name__)
 
 
@@ -38,9 +40,7 @@ class RedirectProxy:
             self._server.close()
             self._server = None
             self.url = ""
-        for tunnel in self._tunnels:
-            tunnel.cancel()
-        await asyncio.gather(*self._tunnels, return_exceptions=True)
+        await cancel_and_wait(*self._tunnels)
 
     def _on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         tunnel = asyncio.create_task(self._tunnel(reader, writer))

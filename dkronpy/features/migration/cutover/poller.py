@@ -7,7 +7,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -24,6 +23,7 @@ from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.logs import FirstFailureLogger
 from dkronpy.util.plain_text import join_names
+from dkronpy.util.tasks import wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -86,9 +86,7 @@ class OldSchedulerPoller:
                     self._next_result = asyncio.get_running_loop().create_future()
                     result.set_result(await self._poll(group))
                     timeout = POLL_INTERVAL_SECONDS - POLL_DELAY_SECONDS if self.mirror.table(MIGRATIONS) else None
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout(timeout):
-                            await self._wake.wait()
+                    await wait_for_event(self._wake, timeout)
         finally:
             unsubscribe()
             for future in (result, self._next_result):

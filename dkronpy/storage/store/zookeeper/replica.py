@@ -19,6 +19,7 @@ from dkronpy.storage.store.contract import CompactedError, Page, StoreEntry, Sto
 from dkronpy.storage.store.watches import Commit
 from dkronpy.storage.store.zookeeper import tree
 from dkronpy.storage.store.zookeeper.session import ZooKeeperSession
+from dkronpy.util.tasks import cancel_and_wait
 
 log = logging.getLogger(__name__)
 
@@ -62,10 +63,7 @@ class ZooKeeperReplica:
 
     async def close(self) -> None:
         """Stop the updates under way."""
-        updates = [update for update in (self._updating, self._next_update, self._prefetch) if update is not None]
-        for update in updates:
-            update.cancel()
-        await asyncio.gather(*updates, return_exceptions=True)
+        await cancel_and_wait(self._updating, self._next_update, self._prefetch)
 
     async def get_index(self) -> tree.KeyIndex:
         """Return the index. It may be out of date: `catch_up` updates it."""

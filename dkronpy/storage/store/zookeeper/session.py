@@ -25,6 +25,7 @@ from kazoo.retry import KazooRetry
 from dkronpy.storage.store.contract import StoreFullError, StoreUnavailableError
 from dkronpy.storage.store.zookeeper.tree import ROOT_PATH
 from dkronpy.util.net.hosts import join_host_port, split_host_port
+from dkronpy.util.tasks import wait_for_event
 
 log = logging.getLogger(__name__)
 _kazoo_log = log.getChild("kazoo")
@@ -158,11 +159,8 @@ class ZooKeeperSession:
         """Wait for a connection. Raises StoreUnavailableError."""
         if self._connected.is_set():
             return
-        try:
-            async with asyncio.timeout(self._timeout):
-                await self._connected.wait()
-        except TimeoutError:
-            raise StoreUnavailableError(f"ZooKeeper can't be reached: {self.describe_failure()}") from None
+        if not await wait_for_event(self._connected, self._timeout):
+            raise StoreUnavailableError(f"ZooKeeper can't be reached: {self.describe_failure()}")
 
     async def _request_once(self, *requests: zk.Request) -> list[Any]:
         await self.wait_connected()

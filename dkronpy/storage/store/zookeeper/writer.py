@@ -34,6 +34,7 @@ from dkronpy.storage.store.contract import (
 from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
 from dkronpy.storage.store.zookeeper.session import RequestLostError, ZooKeeperSession
 from dkronpy.storage.store.zookeeper.tree import TURN_PATH, DraftResult, KeyIndex, LogBatch, TransactionDraft
+from dkronpy.util.tasks import cancel_and_wait
 
 log = logging.getLogger(__name__)
 
@@ -183,9 +184,7 @@ class ZooKeeperWriter:
     async def close(self) -> None:
         """Finish the accepted commits."""
         await asyncio.gather(*(commit.future for commit in self._waiting), return_exceptions=True)
-        if self._writing is not None:
-            self._writing.cancel()
-            await asyncio.gather(self._writing, return_exceptions=True)
+        await cancel_and_wait(self._writing)
 
     def _on_batch_applied(self, first: int, batch: LogBatch) -> None:
         """Resolve the attempts for this position in the log. Only the attempt with the batch's nonce has succeeded."""
