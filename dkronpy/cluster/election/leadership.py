@@ -113,12 +113,11 @@ class Leadership:
 
     async def run(self) -> None:
         """Take part until `stop`, then hand over."""
-        unsubscribe = self._mirror.subscribe(self._on_store_change, self._keys.lease, self._keys.epoch)
         self._watch_started_at = time.monotonic()
         self._first_revision = self._mirror.revision
         self._policy.restart_expiry_timer(self._watch_started_at)
         self._note_epoch()
-        try:
+        with self._mirror.subscribed(self._on_store_change, self._keys.lease, self._keys.epoch):
             async with asyncio.TaskGroup() as group:
                 voting = start_critical_task(group, self._vote(group), "the election")
                 while await self._follow():
@@ -131,8 +130,6 @@ class Leadership:
                 voting.cancel()
                 if self._election is not None:
                     self._election.disconnect(group)
-        finally:
-            unsubscribe()
 
     def share_store(self, election: Election) -> None:
         """Begin to vote, and to renew the lease while leading. Call this before any other server can use the store: so

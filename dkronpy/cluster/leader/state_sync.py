@@ -41,15 +41,12 @@ async def load_scheduler_state(resources: LeaderResources, epoch: int) -> Schedu
     scheduler = SchedulerState(content, epoch=epoch, rng=resources.rng, now=now, load_incrementally=True)
     if fires_suspended:
         scheduler.suspended_jobs = {name for name, job in mirror.jobs.items() if not job.value.disabled}
-    unsubscribe = mirror.subscribe(concurrent_changes.extend)
-    try:
+    with mirror.subscribed(concurrent_changes.extend):
         # Loading 100,000 jobs takes seconds. If the event loop were blocked that long, the other servers would replace
         # this leader, and then every successor for the same reason.
         for number, _ in enumerate(scheduler.loading, 1):
             if number % _JOBS_PER_YIELD == 0:
                 await asyncio.sleep(0)
-    finally:
-        unsubscribe()
     if mirror.reload_count != reload_count:
         raise LeadershipLostError(WATCH_GAP_MESSAGE)
     resources.suspension.attach(scheduler, fires_suspended=fires_suspended)
@@ -115,8 +112,7 @@ async def read_unadopted_edits(mirror: Mirror, jobs: JobRecordWriter) -> dict[st
             if change.kind == "edits" and change.name in by_job:
                 _append_if_newer(by_job[change.name], change.new)
 
-    unsubscribe = mirror.subscribe(changed)
-    try:
+    with mirror.subscribed(changed):
         while True:
             if mirror.reload_count != reload_count:
                 reload_count = mirror.reload_count
@@ -131,8 +127,6 @@ async def read_unadopted_edits(mirror: Mirror, jobs: JobRecordWriter) -> dict[st
                 for edit in concurrent_changes:
                     _append_if_newer(edits, edit)
                 by_job[name] = edits
-    finally:
-        unsubscribe()
 
 
 def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:

@@ -6,7 +6,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -213,12 +214,9 @@ class Mirror:
     async def wait_until_absent(self, kind: RecordKind[Id, Record], id: Id) -> None:
         """Wait until a record is absent, for example a request that the leader deletes once it is carried out."""
         gone = asyncio.Event()
-        unsubscribe = self.subscribe(lambda _: None if self.get(kind, id) else gone.set(), kind)
-        try:
+        with self.subscribed(lambda _: None if self.get(kind, id) else gone.set(), kind):
             if self.get(kind, id) is not None:
                 await gone.wait()
-        finally:
-            unsubscribe()
 
     def in_flight(self) -> Iterator[Execution]:
         """Yield every execution that has not ended."""
@@ -233,6 +231,15 @@ class Mirror:
         entry = listener, frozenset(kind.name for kind in kinds)
         self._listeners.append(entry)
         return lambda: self._listeners.remove(entry)
+
+    @contextmanager
+    def subscribed(self, listener: Listener, *kinds: AnyKind) -> Generator[None]:
+        """Like `subscribe`, until the block ends."""
+        unsubscribe = self.subscribe(listener, *kinds)
+        try:
+            yield
+        finally:
+            unsubscribe()
 
     async def wait_for_revision(self, revision: int) -> None:
         """Wait until the mirror shows everything committed up to `revision`."""

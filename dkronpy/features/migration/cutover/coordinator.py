@@ -51,8 +51,7 @@ class CutoverCoordinator:
 
     async def run(self) -> None:
         """Work until cancelled. A node that is slow to answer delays only its own jobs."""
-        unsubscribe = self._mirror.subscribe(self._wake)
-        try:
+        with self._mirror.subscribed(self._wake):
             async with asyncio.TaskGroup() as group:
                 while True:
                     self._changed.clear()
@@ -64,8 +63,6 @@ class CutoverCoordinator:
                             self._busy.update(subject.job.name for subject in subjects)
                             group.create_task(self._carry_out(batch, subjects))
                     await asyncio.sleep(POLL_INTERVAL_SECONDS)
-        finally:
-            unsubscribe()
 
     def _wake(self, changes: Sequence[RecordChange]) -> None:
         if self._mirror.table(MIGRATIONS) and any(change.kind in ("moves", "jobs") for change in changes):
