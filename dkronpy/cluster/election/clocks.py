@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Final
 
 from aiohttp import ClientError
@@ -106,57 +106,11 @@ class PeerClocks:
         return valid
 
 
-# ---- Compares the servers' clocks every few seconds. The RPC handshake carries the time, and authenticates it.
+# ---- Measures another node's clock. The RPC handshake carries the time, and authenticates it.
 
 PATH = "/lanes/clock"
 _ENDPOINT = RpcEndpoint(PATH, request_type=int, response_type=int, max_frame_bytes=4096)
-COMPARISON_INTERVAL_SECONDS = 5.0
-NO_PEER_RETRY_SECONDS = 0.5
 COMPARISON_TIMEOUT_SECONDS = 3.0
-
-
-async def monitor_clock_skew(
-    dialer: Dialer,
-    name: str,
-    keys: KeyProvider,
-    peers: Callable[[], Sequence[Member]],
-    clocks: PeerClocks,
-    report: Callable[[float], None],
-) -> None:
-    """Compare this server's clock with its peers' until cancelled. `report` gets the largest offset in seconds. Log
-    when the clock becomes wrong, and when it is right again."""
-    was_skewed = False
-    while True:
-        has_peers = await compare_clocks(dialer, name, keys, peers, clocks)
-        now = time.monotonic()
-        report(clocks.max_skew_seconds(now))
-        fault = clocks.fault(now)
-        if fault is not None and not was_skewed:
-            log.error("this server does not claim the lead: %s", fault)
-        elif fault is None and was_skewed:
-            log.info("the clock agrees with the other servers' clocks again")
-        was_skewed = fault is not None
-        await asyncio.sleep(COMPARISON_INTERVAL_SECONDS if has_peers else NO_PEER_RETRY_SECONDS)
-
-
-async def compare_clocks(
-    dialer: Dialer,
-    name: str,
-    keys: KeyProvider,
-    peers: Callable[[], Sequence[Member]],
-    clocks: PeerClocks,
-    timeout_seconds: float = COMPARISON_TIMEOUT_SECONDS,
-) -> bool:
-    """Measure the clocks of all peers that answer in time. Return whether there are any peers."""
-    others = [member for member in peers() if member.is_alive and member.name != name]
-
-    async def compare_with(member: Member) -> None:
-        offset = await measure_clock_offset(dialer, name, keys, member, timeout_seconds)
-        if offset is not None:
-            clocks.record_offset(member.name, offset, time.monotonic())
-
-    await asyncio.gather(*map(compare_with, others))
-    return bool(others)
 
 
 async def measure_clock_offset(

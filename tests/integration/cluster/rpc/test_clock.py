@@ -6,12 +6,14 @@ import asyncio
 import logging
 import time
 from contextlib import AsyncExitStack
+from types import SimpleNamespace
 
 import pytest
 from aiohttp import ClientSession, web
 from aiohttp.test_utils import TestServer
 
-from dkronpy.cluster.election.clocks import PATH, PeerClocks, handler, monitor_clock_skew
+from dkronpy.agent.server.clock import ServerClock
+from dkronpy.cluster.election.clocks import PATH, PeerClocks, handler
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import SECOND
@@ -21,13 +23,18 @@ from tests.support.processes import free_port
 KEY = bytes(16)
 
 
+def monitor(session, members, clocks, told):
+    metrics = SimpleNamespace(clock_offset=SimpleNamespace(set=told.put_nowait))
+    return ServerClock("n1", Dialer(session), lambda: [KEY], lambda: members, metrics, clocks).run()
+
+
 async def test_a_clock_behind_the_others_is_reported_once(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ahead = {"n2": 5.0, "n3": 5.0}
     told: asyncio.Queue[float] = asyncio.Queue()
     clocks = PeerClocks()
-    monkeypatch.setattr("dkronpy.cluster.election.clocks.COMPARISON_INTERVAL_SECONDS", 0.05)
+    monkeypatch.setattr("dkronpy.agent.server.clock.COMPARISON_INTERVAL_SECONDS", 0.05)
     async with AsyncExitStack() as stack:
         members = [
             Member("n1", "127.0.0.1", 1, {}),
@@ -40,9 +47,7 @@ async def test_a_clock_behind_the_others_is_reported_once(
             server = await stack.enter_async_context(TestServer(app))
             members.append(Member(name, "127.0.0.1", 1, {"rpc_addr": f"{server.host}:{server.port}"}))
         session = await stack.enter_async_context(ClientSession())
-        comparing = asyncio.create_task(
-            monitor_clock_skew(Dialer(session), "n1", lambda: [KEY], lambda: members, clocks, told.put_nowait)
-        )
+        comparing = asyncio.create_task(monitor(session, members, clocks, told))
         async with asyncio.timeout(60):
             for _ in range(3):
                 with measured() as machine:
@@ -66,9 +71,7 @@ async def test_ignores_the_clock_of_a_server_with_another_key() -> None:
     app.router.add_get(PATH, handler("n2", lambda: [bytes(range(16))], lambda: 0))
     async with TestServer(app) as server, ClientSession() as session:
         member = Member("n2", "127.0.0.1", 1, {"rpc_addr": f"{server.host}:{server.port}"})
-        comparing = asyncio.create_task(
-            monitor_clock_skew(Dialer(session), "n1", lambda: [KEY], lambda: [member], PeerClocks(), told.put_nowait)
-        )
+        comparing = asyncio.create_task(monitor(session, [member], PeerClocks(), told))
         async with asyncio.timeout(60):
             assert await told.get() == 0
         comparing.cancel()
