@@ -9,13 +9,10 @@ import os
 import sys
 from contextlib import closing
 from importlib import import_module
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from dkronpy.cli.base.context import CommandError
-from dkronpy.cluster.config import Backend
-
-if TYPE_CHECKING:
-    from dkronpy.cluster.config import Settings
+from dkronpy.cluster.config import Backend, Settings
 
 _LIBRARIES_BY_MODULE: Final = {"ctypes": "libffi", "sqlite3": "SQLite"}
 """Modules that a Python lacks if it was built without the headers of these libraries."""

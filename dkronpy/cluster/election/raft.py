@@ -62,17 +62,13 @@ class InvalidRaftMessageError(ValueError):
 
 
 class _Transport(Transport):
-    """pysyncobj's view of the connections to the other servers."""
+    """pysyncobj's view of the connections to the other servers. `ElectionConnections` opens and closes them."""
 
     def __init__(self, send: Callable[[str, dict[str, Any]], None]) -> None:
         super().__init__(None, None, [])
         self._send_to = send
         self.at_once_until = 0.0
         """Until when requests for votes ask to be answered even by servers that hear from a leader."""
-
-    @property
-    def ready(self) -> bool:
-        return True
 
     def send(self, node: Node, message: dict[str, Any]) -> bool:
         if message["type"] not in _MESSAGE_FIELDS:
@@ -90,15 +86,6 @@ class _Transport(Transport):
 
     def disconnected(self, node: Node) -> None:
         self._onNodeDisconnected(node)
-
-    def addNode(self, node: Node) -> None:
-        """Do nothing: another set of servers makes another election."""
-
-    def dropNode(self, node: Node) -> None:
-        """See `addNode`."""
-
-    def destroy(self) -> None:
-        """Do nothing: the connections belong to `ElectionConnections`."""
 
 
 class Raft:

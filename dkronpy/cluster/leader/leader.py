@@ -23,7 +23,7 @@ from dkronpy.cluster.leader.sessions import NodeSession, NodeSessions
 from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
 from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.cluster.metrics import LeaderView
-from dkronpy.core.model.nodes.messages import ExecutionStarted, KillExecution
+from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import OutputChunk
 from dkronpy.core.planner.counters import DigestPosition
@@ -80,7 +80,7 @@ class Leader:
             resources.catalog.feed,
             self._acknowledge,
             self._before_output,
-            self._send_kills,
+            lambda kills: self.sessions.send_kills(kills),
             renamer.prepare_history,
         )
         self.sessions = NodeSessions(
@@ -235,9 +235,6 @@ class Leader:
         self._statistics.on_commit(step.states)
         self._resources.metrics.record_step(step)
         self._resources.failure_log.add(execution for execution, _ in step.results)
-
-    def _send_kills(self, kills: Sequence[KillExecution]) -> None:
-        self.sessions.send_kills(kills)
 
     def _on_started(self, message: ExecutionStarted) -> None:
         for task in self._tasks:
