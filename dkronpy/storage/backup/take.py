@@ -21,6 +21,7 @@ from dkronpy.core.model.records import Backfill, Cursor
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, Trigger
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.planner.backfills import backfill_progress
+from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
 from dkronpy.core.schedule import ScheduleError
@@ -70,6 +71,7 @@ async def take_backup(
         write(BackupValue(key, value))
     lines = len(values) + await _write_audit_events(history, keys, values, write)
     snapshot = _BackupSnapshot(values, keys)
+    next_to_move = await _find_next_to_move(history, snapshot.former_names)
     for start in range(0, len(snapshot.in_flight), _RECORDS_PER_READ):
         part = list(snapshot.in_flight)[start : start + _RECORDS_PER_READ]
         lines += await _write_outputs(history, part, write)
@@ -91,8 +93,15 @@ async def take_backup(
         progress(lines)
         after = statistics[-1].job
     renames = await list_all(store, keys.rename(""))
-    if any(values.get(entry.key.removeprefix(keys.root)) != entry.value for entry in renames):
+    has_advanced = any(values.get(entry.key.removeprefix(keys.root)) != entry.value for entry in renames)
+    if has_advanced or next_to_move != await _find_next_to_move(history, snapshot.former_names):
         raise HistoryError("a job was renamed meanwhile, so its runs would be missing: take the backup again")
+
+
+async def _find_next_to_move(history: History, former_names: Sequence[str]) -> list[ExecutionKey]:
+    """Return the newest execution under each name. These only stay the same while no leader moves the histories."""
+    pages = [await history.query(ExecutionQuery(job=name), limit=1) for name in former_names]
+    return [execution.key for page in pages for execution in page.executions]
 
 
 async def _write_audit_events(history: History, keys: Keys, values: Collection[str], write: _WriteLine) -> int:
@@ -185,6 +194,8 @@ class _BackupSnapshot:
         self.backfills: dict[str, Backfill] = {}
         self.groups: set[tuple[str, int]] = set()
         """The runs that are in flight or requested. A restored cluster decides their further attempts again."""
+        self.former_names: list[str] = []
+        """The old names of renamed jobs whose history has not yet moved completely."""
         for key, value in values.items():
             kind, name, rest = keys.split(keys.root + key)
             match kind:
@@ -196,6 +207,8 @@ class _BackupSnapshot:
                     self.jobs[name] = keys.job.decode(value)
                 case "states":
                     self.states[name] = keys.state.decode(value)
+                case "renames" if (rename := keys.rename.decode(value)).stage is RenameStage.HISTORY:
+                    self.former_names.append(rename.old)
                 case "backfills":
                     self.backfills[name] = keys.backfill.decode(value)
                 case "triggers":

@@ -13,6 +13,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.state.rename import Rename, RenameStage
+from dkronpy.storage.backup.file import BackupExecution
 from dkronpy.storage.backup.take import take_backup
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.history.contract import HistoryError
@@ -150,6 +151,28 @@ async def test_a_backup_notices_a_rename(node: ApiNode, api: TestClient, monkeyp
 
     await create(api, "a")
     monkeypatch.setattr(node.history, "list_statistics", rename_meanwhile)
+    with pytest.raises(HistoryError, match="renamed"):
+        await take_backup(node.store, node.history, node.keys, [].append, backend="", now=NOW, progress=[].append)
+
+
+async def test_a_backup_of_an_unfinished_rename_fails_only_if_the_history_moves(
+    node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    execution = Execution("a", NOW, 1, NODE, ExecutionState.SUCCESS, started=NOW, finished=NOW)
+
+    async def move_meanwhile(**_: Any) -> list[Any]:
+        await node.history.move([execution.key], "b")
+        return []
+
+    await create(api, "b")
+    node.cluster.leader_name = None
+    await node.history.write([execution], ())
+    await node.store.commit([], [Put(node.keys.rename("1"), encode(Rename("a", "b", 0, RenameStage.HISTORY, NOW)))])
+    lines = []
+    await take_backup(node.store, node.history, node.keys, lines.append, backend="", now=NOW, progress=[].append)
+    assert BackupExecution(execution) in lines
+
+    monkeypatch.setattr(node.history, "list_statistics", move_meanwhile)
     with pytest.raises(HistoryError, match="renamed"):
         await take_backup(node.store, node.history, node.keys, [].append, backend="", now=NOW, progress=[].append)
 
