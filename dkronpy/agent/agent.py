@@ -18,7 +18,7 @@ from aiohttp import ClientSession, web
 
 from dkronpy import __version__
 from dkronpy.agent import leaving, startup
-from dkronpy.agent.diagnostics import NodeDiagnostics
+from dkronpy.agent.diagnostics import CLOSED_PORTS_WARNING, NodeDiagnostics
 from dkronpy.agent.executors import ExecutorScanner
 from dkronpy.agent.features import FEATURES
 from dkronpy.agent.listening import NodeCertificates, listen
@@ -182,7 +182,7 @@ class Agent:
 
     def members(self) -> Sequence[Member]:
         """Return every known member, including those that are not dkronpy nodes."""
-        members = self._gossip.members()
+        members = self._reachability.with_steady_status(self._gossip.members())
         return members if self._server is None else self._server.add_limits(members)
 
     def _nodes(self) -> Sequence[Member]:
@@ -372,7 +372,7 @@ class Agent:
             # `cancel` returns false for a task that has already finished.
             if not needs_peers.cancel():
                 app = waiting_app(
-                    lambda: "; ".join([server.describe_wait(), *self._diagnostics.network_problems()]), services
+                    lambda: "; ".join([server.describe_wait(), *self._diagnostics.network_warnings()]), services
                 )
                 await listen(temporary, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
                 await asyncio.wait(ready_or_stop, timeout=MAX_READY_DELAY_SECONDS, return_when=asyncio.FIRST_COMPLETED)
@@ -415,7 +415,7 @@ class Agent:
         if len(self._nodes()) == 1:
             issues += self._gossip.join_errors
         closed = self._reachability.problems()
-        warnings = [warning for warning in self._diagnostics.warnings() if warning not in closed]
+        warnings = [warning for warning in self._diagnostics.warnings() if warning != CLOSED_PORTS_WARNING]
         return LocalStatus(self.settings.node_name, self.settings.server, closed, issues, warnings)
 
     def _admit_leader(self, store: store_id.StoreId) -> str | None:

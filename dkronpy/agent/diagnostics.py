@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from dkronpy.agent.listening import NodeCertificates
@@ -11,6 +11,8 @@ from dkronpy.agent.zones import HostZoneMonitor
 from dkronpy.cluster.node.node import Node
 from dkronpy.cluster.node.reachability import Reachability
 from dkronpy.core.model.faults import Faults, HealthCheck, NodeCheck
+
+CLOSED_PORTS_WARNING = "ports between this node and a server are closed: dkron status --local on its machine names them"
 
 
 class NodeDiagnostics:
@@ -25,7 +27,7 @@ class NodeDiagnostics:
         self._disk = DiskMonitor(data_dir.absolute())
         self._zone = HostZoneMonitor()
         self.background_tasks = [self._disk.run, self._zone.run, reachability.run]
-        self.hints: Sequence[str] = ()
+        self.hints: list[str] = []
         """What the settings lack for the cluster that they seem to be meant for."""
         self.invalid_settings: list[str] = []
         """Why the configuration was not applied at the last HUP."""
@@ -109,12 +111,12 @@ class NodeDiagnostics:
         probed = {name: check.probe() for name, check in self.checks.items() if isinstance(check, NodeCheck)}
         return {**self.faults(), **probed, "unreachable": self.reachability.problems()}
 
-    def network_problems(self) -> list[str]:
-        return [*self.reachability.problems(), *self.hints]
+    def network_warnings(self) -> list[str]:
+        return [CLOSED_PORTS_WARNING, *self.hints] if self.reachability.problems() else self.hints
 
     def warnings(self) -> list[str]:
         """Return warnings about coming faults. They leave out details, because reading them needs no permission."""
         warnings = self._certificates.warnings() + self._disk.faults + self._zone.faults + self._node.deaths.warnings()
         if self.invalid_settings:
             warnings.append("the new configuration is invalid, the old one stays in use: the log says why")
-        return [*warnings, *self.network_problems(), *self._server_warnings()]
+        return [*warnings, *self.network_warnings(), *self._server_warnings()]

@@ -65,7 +65,9 @@ class Server:
         self.mirror = storage.mirror
         self.replication = storage.replication
         self.job_json = JobJsonCache(self.mirror, time.time_ns)
-        metrics.registry.register(ClusterGauges(self.is_leader, self.mirror, nodes, self._node_offsets, time.time_ns))
+        steady = diagnostics.reachability.with_steady_status
+        gauges = ClusterGauges(self.is_leader, self.mirror, lambda: steady(nodes()), self._node_offsets, time.time_ns)
+        metrics.registry.register(gauges)
         self._zone = ClusterZoneKeeper(context.name, self.mirror, storage.catalog.zones, nodes)
         self._failure_log = FailureLog()
         self._rng = random.Random()

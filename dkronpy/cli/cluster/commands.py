@@ -91,6 +91,12 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
     issues: list[str] = health.get("issues", [])
     alarms, warnings = _fetch_alarms_and_warnings(context, health)
     silences, flapping = _fetch_silences_and_flapping(context)
+    if not healthy:
+        verdict = Detail("Health", f"unhealthy: {'; '.join(issues)}", "red")
+    elif alarms or warnings:
+        verdict = Detail("Health", "needs attention, although this server works", "yellow")
+    else:
+        verdict = Detail("Health", "healthy", "green")
     context.output.print_details(
         {
             "server": context.url,
@@ -104,7 +110,7 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
             "flapping": flapping,
         },
         Detail("Server", context.url),
-        Detail("Health", "healthy" if healthy else f"unhealthy: {'; '.join(issues)}", "green" if healthy else "red"),
+        verdict,
         Detail("Alarms", "\n".join(alarms), "red"),
         Detail("Warnings", "\n".join(warnings), "yellow"),
         Detail("Leader", leader or "none", "" if leader else "red"),

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import secrets
 import socket
+import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
@@ -78,8 +79,10 @@ class GossipDriver:
         self._dropped = 0
         self._refused = 0
         self._awaited_acks: dict[int, asyncio.Event] = {}
-        self.on_ping: Callable[[str], None] = lambda _name: None
-        """Gets the sender's name of each ping that arrives by UDP."""
+        self.pinged_at: dict[str, float] = {}
+        """The monotonic time at which each node's last ping has arrived by UDP."""
+        self.has_missed_ack = False
+        """Is set when a probe gets no answer by UDP in time. Its reader resets it."""
         self.on_request: Callable[[bytes, str], Awaitable[bytes]] | None = None
         """Answers another node's `ask`, given the request and the host that it came from."""
 
@@ -168,7 +171,7 @@ class GossipDriver:
                 if isinstance(message, GossipAck) and message.seq_no in self._awaited_acks:
                     self._awaited_acks[message.seq_no].set()
                 elif isinstance(message, GossipPing):
-                    self.on_ping(message.source_node)
+                    self.pinged_at[message.source_node] = time.monotonic()
                 self._serf.handle(message, sender)
         except CodecError as error:
             log.debug("rejected a datagram from %s: %s", sender, error)
@@ -180,6 +183,7 @@ class GossipDriver:
                 case context.SendPacket():
                     self._send(effect)
                 case context.StreamPing():
+                    self.has_missed_ack = True
                     self._start(self._stream_ping(effect))
                 case context.StartPushPull():
                     self._start(self._try_push_pull(effect.to))
@@ -235,18 +239,20 @@ class GossipDriver:
         finally:
             del self._awaited_acks[ping.seq_no]
 
-    async def ping_by_tcp(self, member: Member, timeout_seconds: float) -> bool:
+    async def ping_by_tcp(self, member: Member, timeout_seconds: float) -> StreamMessage | None:
+        """Return the member's answer, if any. It is a refusal if the member lacks this node's primary key."""
         try:
-            await self._request(_address_of(member), GossipPing(0, member.name), int(timeout_seconds * SECOND))
+            return await self._request(_address_of(member), GossipPing(0, member.name), int(timeout_seconds * SECOND))
         except UnreachableError:
-            return False
-        return True
+            return None
 
     async def ask(self, member: Member, request: bytes, timeout_seconds: float) -> bytes:
         """Return the answer of the member's `on_request`. Raises UnreachableError."""
         message = UserMessage(_REQUEST_PREFIX + request)
         response = await self._request(_address_of(member), message, int(timeout_seconds * SECOND))
-        return response.body if isinstance(response, UserMessage) else b""
+        if not isinstance(response, UserMessage):
+            raise RejectedError(f"{member.name} can't read this node's request")
+        return response.body
 
     # ---- outgoing TCP streams
 
@@ -316,16 +322,23 @@ class GossipDriver:
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = writer.get_extra_info("peername")
         try:
-            async with self._reading, asyncio.timeout(self._serf.profile.stream_timeout / SECOND) as timeout:
+            async with self._reading, asyncio.timeout(self._serf.profile.stream_timeout / SECOND):
                 try:
-                    await self._respond(await self._read(reader), writer, timeout)
+                    message = await self._read(reader)
+                    await self._respond(message, writer)
                 except CodecError as error:
                     log.warning("rejected a stream from %s: %s", peer, error)
                     await self._write(writer, StreamRefusal(str(error)))
+                    return
+            # This answer may take seconds, so it must not keep other streams from being read.
+            if isinstance(message, UserMessage) and message.body.startswith(_REQUEST_PREFIX) and self.on_request:
+                host = peer[0].removeprefix("::ffff:") if peer else ""
+                response = await self.on_request(message.body.removeprefix(_REQUEST_PREFIX), host)
+                await self._write(writer, UserMessage(response))
         except OSError as error:
             log.debug("a stream from %s ended early: %r", peer, error)
 
-    async def _respond(self, message: StreamMessage, writer: asyncio.StreamWriter, timeout: asyncio.Timeout) -> None:
+    async def _respond(self, message: StreamMessage, writer: asyncio.StreamWriter) -> None:
         match message:
             case PushPull():
                 await self._write(writer, self._serf.state())
@@ -333,11 +346,6 @@ class GossipDriver:
             case GossipPing():
                 if message.node in ("", self._serf.name):
                     await self._write(writer, GossipAck(message.seq_no))
-            case UserMessage(body) if body.startswith(_REQUEST_PREFIX) and self.on_request is not None:
-                timeout.reschedule(None)  # the handler has its own time limits
-                host, *_ = writer.get_extra_info("peername") or [""]
-                response = await self.on_request(body.removeprefix(_REQUEST_PREFIX), host.removeprefix("::ffff:"))
-                await self._write(writer, UserMessage(response))
             case UserMessage():
                 self.apply(lambda: self._serf.receive(message.body))
             case _:

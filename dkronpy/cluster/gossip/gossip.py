@@ -267,7 +267,7 @@ class Gossip:
     def _note_join_error(self, error: UnreachableError) -> None:
         text = f"can't join: {error}"
         if isinstance(error.__cause__, ConnectionRefusedError):
-            text += "; start the node there with --bind-addr 0.0.0.0 (the default is loopback), and open that TCP port"
+            text += "; check that the node runs, that its --bind-addr covers this address, and that the port is open"
         elif not isinstance(error, RejectedError):
             text += "; check the address, and open its port for TCP and UDP"
         if text not in self.join_errors:

@@ -1,7 +1,7 @@
 """Lets commands on a node's machine ask whether the node works, although an agent has no API.
 
 The Unix socket is abstract, so a caller needs neither the node's settings nor its data directory. Any local user can
-connect, so it takes no requests, and tells no more than a server's `/health`."""
+connect, so it takes no requests, and tells nothing about jobs."""
 
 from __future__ import annotations
 

@@ -1,21 +1,24 @@
 """Finds the ports that a firewall or NAT closes between a node and the servers.
 
-Each node regularly asks each server to try its ports. It asks by gossip's TCP port, because that is the one connection
-that every node has made to join. So both sides learn the result, and the server knows that the node runs even while
-gossip reports it as failed."""
+A node asks each server to try its ports. It asks by gossip's TCP port, because that is the one connection that every
+node has made to join. So both sides learn the result, and the server knows that the node runs even while gossip
+reports it as failed."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Container, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 import msgspec
 
-from dkronpy.cluster.gossip.context import UnreachableError
+from dkronpy.cluster.gossip.codec.messages import StreamRefusal
+from dkronpy.cluster.gossip.context import RejectedError, UnreachableError
 from dkronpy.cluster.gossip.gossip import Gossip
-from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.net.sockets import probe_connection
@@ -23,12 +26,14 @@ from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
-CHECK_INTERVAL_SECONDS: Final = 15.0
+ROUND_SECONDS: Final = 15.0
 CHECK_SPACING_SECONDS: Final = 0.2
-"""The average time between two checks on a server. It lengthens the interval in large clusters."""
+"""A round takes at least this long for each node, which limits a server's work if all nodes are in trouble."""
+ROUNDS_PER_ROUTINE_CHECK: Final = 20
+"""A node that sees no sign of trouble skips the other rounds."""
 PROBE_TIMEOUT_SECONDS: Final = 4.0
 _TICK_SECONDS: Final = 1.0
-_INTERVALS_UNTIL_FORGOTTEN: Final = 4
+_ROUNDS_UNTIL_FORGOTTEN: Final = 4
 
 
 class _CheckRequest(msgspec.Struct, frozen=True):
@@ -43,8 +48,13 @@ class PortReport(msgspec.Struct, frozen=True):
 
     problem: str = ""
     blocks_runs: bool = False
+    flaps: bool = False
+    """Whether the node gets no gossip at all, so that it keeps failing and joining."""
     is_answer: bool = True
     """False if the request for the check did not get through."""
+
+
+_ALL_OPEN: Final = PortReport()
 
 
 def describe_ports(
@@ -75,95 +85,139 @@ def _describe_closed(sender: Member, receiver: Member, ports: str) -> str:
 
 
 class PortFindings:
-    """The results of checks by the other node's name. A result counts once it repeats, because a node may have been
-    starting or busy. Each change is logged once."""
+    """The results of checks by the other node's name. A problem only counts once it repeats, because a node may have
+    been starting or busy. Each change is logged once."""
 
     def __init__(self) -> None:
+        self.latest: dict[str, PortReport] = {}
         self.closed: dict[str, PortReport] = {}
         self._checked_at: dict[str, float] = {}
-        self._latest: dict[str, PortReport] = {}
 
     def record(self, peer: str, report: PortReport) -> None:
-        if report == self._latest.get(peer) and not self.is_settled(peer):
-            if report.problem:
-                log.warning("%s", report.problem)
-                self.closed[peer] = report
-            else:
+        if not report.problem:
+            if self.closed.pop(peer, None):
                 log.info("the ports between this node and %s are open again", peer)
-                del self.closed[peer]
-        self._latest[peer] = report
-        self._checked_at[peer] = _now()
+        elif report == self.latest.get(peer):
+            if self.is_unconfirmed(peer):
+                log.warning("%s", report.problem)
+            self.closed[peer] = report
+        self.latest[peer] = report
+        self._checked_at[peer] = time.monotonic()
 
-    def is_settled(self, peer: str) -> bool:
-        """Return whether there is a result, and it needs no repetition."""
-        return self._latest.get(peer) == self.closed.get(peer, PortReport())
+    def is_unconfirmed(self, peer: str) -> bool:
+        """Return whether the last check has found a new problem."""
+        return self.latest.get(peer, _ALL_OPEN).problem != self.closed.get(peer, _ALL_OPEN).problem
 
-    def is_due(self, peer: str, oldest: float) -> bool:
-        return not self.is_settled(peer) or self._checked_at[peer] < oldest
+    def is_open(self, peer: str) -> bool:
+        return self.latest.get(peer) == _ALL_OPEN
 
-    def forget_before(self, oldest: float) -> None:
-        for peer in [peer for peer, at in self._checked_at.items() if at < oldest]:
-            for table in (self.closed, self._checked_at, self._latest):
-                table.pop(peer, None)
+    def forget(self, members: Container[str], oldest: float) -> None:
+        """Forget former members, and the problems that were last seen before `oldest`."""
+        for peer, at in list(self._checked_at.items()):
+            if peer not in members or (at < oldest and not self.is_open(peer)):
+                for table in (self.latest, self.closed, self._checked_at):
+                    table.pop(peer, None)
 
 
+@dataclass(eq=False, repr=False)
 class Reachability:
     """`own` has what each server has found out about this node. On a server, `others` has what it has found itself."""
 
-    def __init__(
-        self, name: str, gossip: Gossip, nodes: Callable[[], Sequence[Member]], has_session: Callable[[], bool]
-    ) -> None:
-        self._name = name
-        self._gossip = gossip
-        self._nodes = nodes
-        self._has_session = has_session
-        self._pinged_at: dict[str, float] = {}
-        """When each node's last ping has arrived, if that was recently."""
+    _name: str
+    _gossip: Gossip
+    _nodes: Callable[[], Sequence[Member]]
+    _has_session: Callable[[], bool]
+
+    def __post_init__(self) -> None:
         self.own = PortFindings()
         self.others = PortFindings()
+        self._round = 0
+        self._round_ends_at = 0.0
+        self._due: set[str] = set()
+        """The nodes with which this round still needs a check."""
 
     def problems(self) -> list[str]:
         """Return this node's problems. If only some servers can't be asked, they are to blame, and say so."""
         closed = self.own.closed
-        reaches_some = any(self._can_ask(node) and node.is_alive and node.name not in closed for node in self._nodes())
+        reaches_some = closed and any(name not in closed for name in self._live_servers())
         return [report.problem for report in closed.values() if report.is_answer or not reaches_some]
 
     def is_checking(self) -> bool:
-        """Return whether the result of a live server is still missing."""
-        return any(
-            self._can_ask(node) and node.is_alive and not self.own.is_settled(node.name) for node in self._nodes()
-        )
+        """Return whether this node waits for its first result, or for the confirmation of a problem."""
+        return any(not self.own.latest or self.own.is_unconfirmed(name) for name in self._live_servers())
+
+    def with_steady_status(self, members: Sequence[Member]) -> Sequence[Member]:
+        """Return the members as users should see them: one that flaps is alive if it gets runs, and otherwise failed.
+        The leader uses gossip's own status."""
+
+        def steady(member: Member) -> Member:
+            report = self.others.closed.get(member.name, _ALL_OPEN)
+            if report.flaps and member.status in (MemberStatus.ALIVE, MemberStatus.FAILED):
+                return member.with_status(MemberStatus.FAILED if report.blocks_runs else MemberStatus.ALIVE)
+            return member
+
+        return [*map(steady, members)] if self.others.closed else members
 
     async def run(self) -> None:
         self._gossip.driver.on_request = self._answer
-        self._gossip.driver.on_ping = lambda name: self._pinged_at.update({name: _now()})
         await run_periodically(self._run_due_checks, _TICK_SECONDS, wait_first=True)
 
-    async def _run_due_checks(self) -> None:
+    def _begin_round(self) -> None:
+        driver = self._gossip.driver
         nodes = {node.name: node for node in self._nodes()}
-        me = nodes[self._name]
-        interval = max(CHECK_INTERVAL_SECONDS, len(nodes) * CHECK_SPACING_SECONDS)
-        now = _now()
-        self._pinged_at = {name: at for name, at in self._pinged_at.items() if at > now - interval}
+        seconds = max(ROUND_SECONDS, len(nodes) * CHECK_SPACING_SECONDS)
+        self._round += 1
+        self._round_ends_at = time.monotonic() + seconds
         for findings in (self.own, self.others):
-            findings.forget_before(now - interval * _INTERVALS_UNTIL_FORGOTTEN)
+            findings.forget(nodes, time.monotonic() - seconds * _ROUNDS_UNTIL_FORGOTTEN)
+        checks_all = driver.has_missed_ack or not self._has_session() or self._round % ROUNDS_PER_ROUTINE_CHECK == 0
+        driver.has_missed_ack = False
+        driver.pinged_at = {name: at for name, at in driver.pinged_at.items() if name in nodes}
+        self._due = set()
+        for name, node in nodes.items():
+            if self._can_ask(node) or (_is_old(node) and nodes[self._name].is_server):
+                findings = self.others if _is_old(node) else self.own
+                if checks_all or not (node.is_alive and findings.is_open(name)):
+                    self._due.add(name)
+
+    async def _run_due_checks(self) -> None:
+        if time.monotonic() >= self._round_ends_at:
+            self._begin_round()
+        if not self.own.latest:  # A node that has just joined does not wait for the next round.
+            self._due.update(self._live_servers())
+        if not self._due:
+            return
+        nodes = {node.name: node for node in self._nodes()}
         async with asyncio.TaskGroup() as group:
-            for name, node in nodes.items():
-                is_heard = self._has_pinged(node, now - PROBE_TIMEOUT_SECONDS)
-                if self._can_ask(node) and (node.is_alive or is_heard) and self.own.is_due(name, now - interval):
-                    group.create_task(self._request_check(me, node))
-                elif is_heard and me.is_server and _is_old(node) and self.others.is_due(name, now - interval):
-                    group.create_task(self._check_ports(me, node, node.addr))
+            for name in self._due & nodes.keys():
+                group.create_task(self._check(nodes[self._name], nodes[name]))
+
+    async def _check(self, me: Member, peer: Member) -> None:
+        """Run a check if the peer seems to run. It stays due otherwise, or if it finds a new problem."""
+        is_heard = self._has_pinged(peer, time.monotonic() - PROBE_TIMEOUT_SECONDS)
+        if self._can_ask(peer) and (peer.is_alive or is_heard):
+            await self._request_check(me, peer)
+            findings = self.own
+        elif _is_old(peer) and is_heard:
+            await self._check_ports(me, peer, peer.addr)
+            findings = self.others
+        else:
+            return
+        if not findings.is_unconfirmed(peer.name):
+            self._due.discard(peer.name)
+
+    def _live_servers(self) -> list[str]:
+        return [node.name for node in self._nodes() if self._can_ask(node) and node.is_alive]
 
     def _has_pinged(self, node: Member, since: float) -> bool:
-        return self._pinged_at.get(node.name, since) > since
+        return self._gossip.driver.pinged_at.get(node.name, since) > since
 
     def _can_ask(self, node: Member) -> bool:
         return node.is_server and node.name != self._name and not _is_old(node)
 
     async def _request_check(self, me: Member, server: Member) -> None:
         driver = self._gossip.driver
-        begun = _now()
+        begun = time.monotonic()
         async with asyncio.TaskGroup() as group:
             # The server watches for these datagrams.
             pinging = group.create_task(driver.ping_by_udp(server, PROBE_TIMEOUT_SECONDS))
@@ -173,6 +227,8 @@ class Reachability:
                 self.own.record(server.name, msgspec.json.decode(response, type=PortReport))
             except msgspec.DecodeError:
                 log.debug("%s does not know this node yet", server.name)
+            except RejectedError:  # The keys differ, which is no fault of the ports.
+                self.own.record(server.name, _ALL_OPEN)
             except UnreachableError:
                 problem = _describe_closed(me, server, f"TCP port {server.port} (gossip)")
                 if not await pinging:
@@ -192,22 +248,22 @@ class Reachability:
         return msgspec.json.encode(report)
 
     async def _check_ports(self, me: Member, node: Member, source: str, *, has_session: bool = False) -> PortReport:
-        begun = _now()
-        rpc, tcp, udp = await asyncio.gather(
+        begun = time.monotonic()
+        rpc, tcp_answer, udp = await asyncio.gather(
             _is_open(node.tags["rpc_addr"]),
             self._gossip.driver.ping_by_tcp(node, PROBE_TIMEOUT_SECONDS),
             self._gossip.driver.ping_by_udp(node, PROBE_TIMEOUT_SECONDS),
         )
-        is_heard = self._has_pinged(node, begun) or _is_old(node)
-        problem = describe_ports(me, node, source, rpc=rpc, tcp=tcp, udp=udp, udp_from_node=is_heard)
-        # A session with the leader may be older than the firewall's rule.
-        report = PortReport(problem, blocks_runs=not ((rpc or has_session) and (tcp or udp)))
+        if isinstance(tcp_answer, StreamRefusal):  # Without this server's key, it ignores datagrams that do arrive.
+            report = _ALL_OPEN
+        else:
+            tcp = tcp_answer is not None
+            is_heard = self._has_pinged(node, begun) or _is_old(node)
+            problem = describe_ports(me, node, source, rpc=rpc, tcp=tcp, udp=udp, udp_from_node=is_heard)
+            # A session with the leader may be older than the firewall's rule.
+            report = PortReport(problem, blocks_runs=not (rpc or has_session), flaps=not (tcp or udp))
         self.others.record(node.name, report)
         return report
-
-
-def _now() -> float:
-    return asyncio.get_running_loop().time()
 
 
 def _is_old(node: Member) -> bool:

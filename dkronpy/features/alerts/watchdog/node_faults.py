@@ -37,9 +37,10 @@ EXTERNAL_NODE_CHECKS: Final = (
     START_FAILURE_CHECK,
     NodeCheck(
         name="unreachable",
-        single_node_title="The node {node} is alive, but can't be reached",
-        multi_node_title="Several nodes are alive, but can't be reached",
-        advice="A node that the leader can't reach gets no runs. To see its side, run dkron status on its machine",
+        single_node_title="The node {node} runs, but can't be reached",
+        multi_node_title="Several nodes run, but can't be reached",
+        advice="Its runs may be late or missed. Check the firewall and the certificates of both ends, and run "
+        "dkron status --local on its machine",
         resolved_text="{of} can be reached again",
     ),
 )

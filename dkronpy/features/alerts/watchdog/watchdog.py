@@ -62,8 +62,7 @@ class Watchdog:
             mirror, alarms, lambda: with_limits(host.nodes(), mirror.node_limits), host.is_leader, alone_before
         )
         self.warnings: list[str] = []
-        """The titles of the other nodes' faults, including faults that are not alarms yet. An unreachable
-        node has the details too, because whoever has just added it needs them now."""
+        """The titles of the other nodes' faults, including faults that are not alarms yet."""
         self._impaired_nodes: set[str] = set()
         """The nodes that had a fault at the last check, such as a full disk, that makes all starts fail."""
         self._epoch = 0
@@ -114,11 +113,8 @@ class Watchdog:
     async def _reconcile_alarms(self) -> None:
         faults = self._node_faults()
         # A fault has an infinite delay if another fault's alarm covers it.
-        self.warnings = [
-            fault.text if name.startswith("unreachable") else fault.title
-            for name, fault in faults.items()
-            if node_of_alarm(name) != self._name and fault.alarm_after_seconds < math.inf
-        ]
+        of_others = (fault for name, fault in faults.items() if node_of_alarm(name) != self._name)
+        self.warnings = [fault.title for fault in of_others if fault.alarm_after_seconds < math.inf]
         if self._host.mirror.healthy:
             await self._growth.record(time.monotonic())
             for check in self._host.checks.values():

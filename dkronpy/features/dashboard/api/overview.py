@@ -37,6 +37,7 @@ from dkronpy.storage.catalog.job_names import state_of
 SHOWN_MINUTES: Final = 60
 SHOWN_RUNS: Final = 20
 SHOWN_OUTAGES: Final = 20
+SHOWN_PORT_PROBLEMS: Final = 5
 
 
 class RunInShortSchema(msgspec.Struct, frozen=True, gc=False):
@@ -242,7 +243,11 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         states = Counter(run.state for run in running)
         alarms = [_describe_alarm(name, alarm, visibility) for name, alarm in open_alarms(self._mirror).items()]
         alarms = [alarm for alarm in alarms if scope.may_read(f"{alarm.name} {alarm.text}")]
-        warnings = [text for text in self._services.warnings() if not _is_covered_by_alarm(text, alarms)]
+        # These name addresses, so they are not among the warnings that `/health` shows to everybody.
+        closed_ports = [report.problem for report in self._services.closed_ports.values()][:SHOWN_PORT_PROBLEMS]
+        warnings = [
+            text for text in (*self._services.warnings(), *closed_ports) if not _is_covered_by_alarm(text, alarms)
+        ]
         return OverviewSchema(
             complete=reading.done() and next_fires.is_ready,
             node=self._settings().node_name,

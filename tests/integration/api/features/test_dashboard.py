@@ -8,6 +8,8 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.api.app import MAINTENANCE_KEY
+from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, Drain
@@ -285,3 +287,9 @@ async def test_reports_alarms_and_outages(node: ApiNode, api: TestClient) -> Non
     assert (health["alarms"], health["jobs_in_outage"]) == (["disk-n1"], 1)
     await node.state("job1", outage=None)
     assert "jobs_in_outage" not in await (await api.get("/health")).json()
+
+
+async def test_only_the_overview_names_the_addresses_of_closed_ports(node: ApiNode, api: TestClient) -> None:
+    node.app[MAINTENANCE_KEY]._services.closed_ports["db1"] = PortReport("can't reach 10.0.0.9")
+    assert (await (await api.get("/v1/overview")).json())["warnings"] == ["can't reach 10.0.0.9"]
+    assert "10.0.0.9" not in await (await api.get("/health")).text()

@@ -30,9 +30,10 @@ export function Health({ state }) {
       This page shows what ${state.node} knew at ${show(lostAt.value, 'time')}.${!broken && ' No job was broken.'}<//></div>`;
   }
   const faults = faultsOf(state);
+  const verdict = state.warnings.length ? { tone: 'warn', icon: 'alert', word: 'Needs attention' } : { tone: 'good', icon: 'check', word: 'Healthy' };
   return html`<div class="health">
     ${faults.length > 0 && html`<${Faults} faults=${faults} alarms=${state.alarms} />`}
-    ${!faults.length && !broken && html`<${Verdict} tone="good" icon="check" word="Healthy">No job is broken.<//>`}
+    ${!faults.length && !broken && html`<${Verdict} ...${verdict}>No job is broken.<//>`}
     ${state.warnings.map((text) => html`<p key=${text} class="state tone-warn"><${Icon} name="alert" />${sentence(text)}</p>`)}
   </div>`;
 }
