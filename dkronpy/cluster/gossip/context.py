@@ -81,34 +81,12 @@ class EventReceived(msgspec.Struct, frozen=True):
     payload: bytes
 
 
-class QueryAcked(msgspec.Struct, frozen=True):
-    """The member has received this node's query."""
-
-    id: int
-    member: str
-
-
-class QueryAnswered(msgspec.Struct, frozen=True):
-    """The member has answered this node's query."""
-
-    id: int
-    member: str
-    payload: bytes
-
-
-class QueryClosed(msgspec.Struct, frozen=True):
-    """The query accepts no more answers."""
-
-    id: int
-
-
 class LeaveDone(msgspec.Struct, frozen=True):
     """The other members know that this node is leaving, or the time for telling them is up."""
 
 
 NetworkEffect: TypeAlias = SendPacket | StreamPing | StartPushPull
-QueryEffect: TypeAlias = QueryAcked | QueryAnswered | QueryClosed
-Effect: TypeAlias = NetworkEffect | QueryEffect | MembersChanged | NameLost | KeyringChanged | EventReceived | LeaveDone
+Effect: TypeAlias = NetworkEffect | MembersChanged | NameLost | KeyringChanged | EventReceived | LeaveDone
 
 
 # ---- The time, randomness and effects of the pure state machines.

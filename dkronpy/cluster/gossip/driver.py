@@ -50,19 +50,17 @@ _PING_ATTEMPTS: Final = 4
 class GossipDriver:
     """Feeds the state machine and carries out its effects, such as sending packets. Other effects go to `on_effect`.
 
-    Call `open`, then `run`, then the other methods, all in one event loop. `clock` must be monotonic."""
+    Call `open`, then `run`, then the other methods, all in one event loop."""
 
     def __init__(
         self,
         serf: Serf,
         *,
         keyring: GossipKeyring | None,
-        clock: Callable[[], TimeNs],
         on_effect: Callable[[Effect], None],
     ) -> None:
         self._serf = serf
         self._keyring = keyring
-        self._clock = clock
         self._on_effect = on_effect
         self._waiting: deque[tuple[bytes, GossipAddress, TimeNs]] = deque()
         self._wake = asyncio.Event()
@@ -122,7 +120,7 @@ class GossipDriver:
     def apply(self, action: Callable[[], object]) -> None:
         """Call a method of the state machine at the current time, and carry out the effects. Timers that are due run
         later, once the waiting datagrams are read."""
-        self._serf.set_time(self._clock())
+        self._serf.set_time(time.monotonic_ns())
         action()
         self._run_effects()
 
@@ -134,16 +132,16 @@ class GossipDriver:
             if _should_log(self._dropped):
                 log.warning("dropped %d datagrams: they arrive faster than this node can read them", self._dropped)
             return
-        self._waiting.append((data, sender, self._clock()))
+        self._waiting.append((data, sender, time.monotonic_ns()))
         self._wake.set()
 
     async def _process_pending(self) -> None:
         await self._read_waiting()
         deadline = self._serf.next_deadline()
-        if deadline is not None and self._clock() - deadline > _SUSPENSION_THRESHOLD_NS:
+        if deadline is not None and time.monotonic_ns() - deadline > _SUSPENSION_THRESHOLD_NS:
             self._drain_socket()
             await self._read_waiting()
-        self._serf.advance(self._clock())
+        self._serf.advance(time.monotonic_ns())
         self._run_effects()
 
     async def _read_waiting(self) -> None:
@@ -196,7 +194,7 @@ class GossipDriver:
             self._timer_at = deadline
             self._timer = None
             if deadline is not None:
-                delay = max(0, deadline - self._clock()) / SECOND
+                delay = max(0, deadline - time.monotonic_ns()) / SECOND
                 self._timer = asyncio.get_running_loop().call_later(delay, self._on_timer)
 
     def _on_timer(self) -> None:
@@ -276,7 +274,7 @@ class GossipDriver:
 
     async def _stream_ping(self, effect: context.StreamPing) -> None:
         try:
-            response = await self._request(effect.to, effect.ping, effect.deadline - self._clock())
+            response = await self._request(effect.to, effect.ping, effect.deadline - time.monotonic_ns())
         except UnreachableError as error:
             log.debug("%s", error)
             return

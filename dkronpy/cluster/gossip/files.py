@@ -58,9 +58,6 @@ class GossipFiles:
         # Losing this only delays the rejoin.
         self._write(_MEMBERS_FILE_NAME, msgspec.json.encode(members), durable=False)
 
-    def delete_members(self) -> None:
-        (self._directory / _MEMBERS_FILE_NAME).unlink(missing_ok=True)
-
     def load_keyring(self, configured: bytes) -> GossipKeyring:
         """Load the keyring. If the configured key has changed since, it becomes the primary key, and the others still
         decrypt. Raises GossipError."""

@@ -5,12 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from dkronpy.cluster.gossip import context
 from dkronpy.cluster.gossip.codec.framing import GossipKeyring, MissingKeyError, key_digest
@@ -23,9 +22,10 @@ from dkronpy.cluster.gossip.files import GossipFiles, SavedMembers
 from dkronpy.cluster.gossip.profile import LAN, GossipProfile
 from dkronpy.cluster.gossip.serf.internal_queries import InternalQueryName
 from dkronpy.cluster.gossip.serf.members import TagsError
+from dkronpy.cluster.gossip.serf.queries import QueryResult
 from dkronpy.cluster.gossip.serf.serf import Serf
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
+from dkronpy.core.values.units import SECOND
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.sockets import address_family
 from dkronpy.util.tasks import start_critical_task
@@ -52,14 +52,6 @@ class GossipSettings:
 
 
 @dataclass(slots=True)
-class QueryResult:
-    """The members that acknowledged a query, and the answers by member."""
-
-    acks: list[str] = field(default_factory=list[str])
-    answers: dict[str, bytes] = field(default_factory=dict[str, bytes])
-
-
-@dataclass(slots=True)
 class KeyReport:
     """The result of a key operation on all members. `keys` and `primary` count the members by key, in base64."""
 
@@ -78,13 +70,6 @@ class KeyReport:
         return self.answered == self.members and not self.errors
 
 
-@dataclass(slots=True)
-class _PendingQuery:
-    result: QueryResult
-    is_complete: Callable[[QueryResult], bool]
-    done: asyncio.Future[QueryResult]
-
-
 class Gossip:
     """One node's gossip. Call `start`, and then run `run` as a task in the same event loop.
 
@@ -97,16 +82,13 @@ class Gossip:
         *,
         on_change: Callable[[], None],
         on_event: Callable[[str, bytes], None] = lambda name, payload: None,
-        clock: Callable[[], TimeNs] = time.monotonic_ns,
         rng: random.Random | None = None,
     ) -> None:
         self._settings = settings
         self._on_change = on_change
         self._on_event = on_event
-        self._clock = clock
         self._rng = rng or random.Random()
         self._files = GossipFiles(settings.directory)
-        self._queries: dict[int, _PendingQuery] = {}
         self._changed = asyncio.Event()
         self._unsaved = asyncio.Event()
         self._keys_changed = asyncio.Event()
@@ -114,9 +96,6 @@ class Gossip:
         self._left = asyncio.Event()
         self._leaving = False
         self._name_lost: asyncio.Future[None] | None = None
-        self._saves_members = True
-        self._saving = asyncio.Lock()
-        """This lock keeps a write in progress from recreating the members' file after `leave` has deleted it."""
         self.join_rejection: str | None = None
         """Why the last `join` failed, if a node rejected this one; otherwise empty. None until a `join` has ended."""
         self._rejection = ""
@@ -157,7 +136,7 @@ class Gossip:
         except TagsError as error:
             sockets.close()
             raise GossipError(str(error)) from error
-        self.driver = GossipDriver(self._serf, keyring=self._keyring, clock=self._clock, on_effect=self._on_effect)
+        self.driver = GossipDriver(self._serf, keyring=self._keyring, on_effect=self._on_effect)
         await self.driver.open(sockets)
 
     async def run(self) -> None:
@@ -182,13 +161,8 @@ class Gossip:
         still expect it back."""
         self.driver.apply(self._serf.stop)
 
-    async def leave(self, *, forget: bool = False) -> None:
-        """Tell the other members that this node is leaving, and wait until they know, for about ten seconds at most.
-        With `forget`, this node doesn't rejoin them after a restart."""
-        self._saves_members = not forget
-        if forget:
-            async with self._saving:
-                await asyncio.to_thread(self._files.delete_members)
+    async def leave(self) -> None:
+        """Tell the other members that this node is leaving, and wait until they know, for about ten seconds at most."""
         if not self._leaving:
             self._leaving = True
             self.driver.apply(self._serf.leave)
@@ -298,23 +272,17 @@ class Gossip:
         name: str,
         payload: bytes = b"",
         *,
-        nodes: Sequence[str] = (),
-        tags: Mapping[str, str] | None = None,
-        ack: bool = False,
-        relays: int = 0,
-        timeout: DurationNs = 0,
         is_complete: Callable[[QueryResult], bool] = lambda result: False,
+        **options: Any,
     ) -> QueryResult:
-        """Query all members, or those with these names or with tags that match these regular expressions. Wait for
-        `timeout` or until `is_complete` returns true. Raises ValueError if the query is too large."""
-        pending = _PendingQuery(QueryResult(), is_complete, asyncio.get_running_loop().create_future())
-
-        def ask() -> None:
-            id = self._serf.queries.send(name, payload, nodes=nodes, tags=tags, ack=ack, relays=relays, timeout=timeout)
-            self._queries[id] = pending
-
-        self.driver.apply(ask)
-        return await pending.done
+        """Send a query with the options of `QueryManager.send`, and wait until it closes."""
+        closed = asyncio.Queue[QueryResult]()
+        self.driver.apply(
+            lambda: self._serf.queries.send(
+                name, payload, is_complete=is_complete, on_close=closed.put_nowait, **options
+            )
+        )
+        return await closed.get()
 
     def keys(self) -> tuple[bytes, ...]:
         """Return this node's keys, the primary key first. Empty if gossip isn't encrypted."""
@@ -379,10 +347,8 @@ class Gossip:
                 if member.name != self._settings.name and member.status is not MemberStatus.LEFT
             }
             current = SavedMembers(members, self._serf.clocks())
-            async with self._saving:
-                is_due = self._saves_members and current != saved
-                if is_due and await self._write(partial(self._files.save_members, current)):
-                    saved = current
+            if current != saved and await self._write(partial(self._files.save_members, current)):
+                saved = current
             await asyncio.sleep(_SAVE_INTERVAL_SECONDS)
 
     async def _save_keys(self) -> None:
@@ -458,14 +424,6 @@ class Gossip:
                 self._changed.set()
             case context.EventReceived():
                 self._on_event(effect.name, effect.payload)
-            case context.QueryAcked():
-                self._update_query(effect.id, lambda result: result.acks.append(effect.member))
-            case context.QueryAnswered():
-                self._update_query(effect.id, lambda result: result.answers.update({effect.member: effect.payload}))
-            case context.QueryClosed():
-                pending = self._queries.pop(effect.id, None)
-                if pending is not None and not pending.done.done():
-                    pending.done.set_result(pending.result)
             case context.KeyringChanged():
                 self._keys_changed.set()
             case context.LeaveDone():
@@ -477,11 +435,3 @@ class Gossip:
                     self._name_lost.set_exception(NameTakenError(f"{conflict}: {fix}"))
             case _:
                 raise AssertionError(f"the driver should have handled {effect}")
-
-    def _update_query(self, query_id: int, add: Callable[[QueryResult], None]) -> None:
-        pending = self._queries.get(query_id)
-        if pending is None:
-            return
-        add(pending.result)
-        if pending.is_complete(pending.result):
-            self.driver.apply(lambda: self._serf.queries.close(query_id))

@@ -7,7 +7,7 @@ import random
 import pytest
 
 from dkronpy.cluster.gossip.codec.messages import GossipAddress
-from dkronpy.cluster.gossip.context import LeaveDone, NameLost, QueryAcked, QueryAnswered, QueryClosed
+from dkronpy.cluster.gossip.context import LeaveDone, NameLost
 from dkronpy.cluster.gossip.profile import LAN, LOCAL, WAN, GossipProfile
 from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.values.units import SECOND
@@ -293,11 +293,12 @@ def test_queries_are_acknowledged_and_relayed() -> None:
     network = Network(14, loss=0.2)
     nodes = settled(network, 30)
     asker = nodes[0]
-    asker.do(lambda: asker.serf.queries.send("_serf_ping", ack=True, relays=3))
+    results = []
+    asker.do(lambda: asker.serf.queries.send("_serf_ping", ack=True, on_close=results.append, relays=3))
     begun = network.now
-    network.run(MINUTE, lambda: isinstance(asker.effects[-1], QueryClosed))
+    network.run(MINUTE, lambda: bool(results))
     assert network.now - begun == pytest.approx(6_400 * MS, abs=200 * MS)
-    acks = [effect.member for effect in asker.effects if isinstance(effect, QueryAcked)]
+    acks = [member for result in results for member in result.acks]
     assert sorted(acks) == sorted(names(nodes))
 
 
@@ -307,14 +308,15 @@ def test_queries_only_reach_members_that_pass_the_filters() -> None:
     nodes[2].do(lambda: nodes[2].serf.set_tags({"role": "web-7"}))
     network.run(2 * SECOND)
     asker = nodes[0]
-    asker.do(lambda: asker.serf.queries.send("_serf_ping", ack=True, nodes=["n001", "n004"]))
+    results = []
+    asker.do(lambda: asker.serf.queries.send("_serf_ping", ack=True, on_close=results.append, nodes=["n001", "n004"]))
     for expression in (r"^web-\d$", "(a|"):
         tags = {"role": expression}
-        asker.do(lambda tags=tags: asker.serf.queries.send("_serf_ping", ack=True, tags=tags))
+        asker.do(lambda tags=tags: asker.serf.queries.send("_serf_ping", ack=True, on_close=results.append, tags=tags))
     network.run(30 * SECOND)
-    acks = [effect.member for effect in asker.effects if isinstance(effect, QueryAcked)]
+    acks = [member for result in results for member in result.acks]
     assert sorted(acks) == ["n001", "n002", "n004"]
-    assert not any(isinstance(effect, QueryAnswered) for effect in asker.effects)
+    assert not any(result.answers for result in results)
 
 
 @pytest.mark.parametrize("seed", seeds(4, full=200))

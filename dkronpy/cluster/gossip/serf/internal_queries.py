@@ -17,7 +17,7 @@ from dkronpy.cluster.gossip.codec.serf_messages import KeyResponse, SerfQuery, S
 from dkronpy.cluster.gossip.context import GossipContext, KeyringChanged, NameLost
 from dkronpy.cluster.gossip.profile import GossipProfile
 from dkronpy.cluster.gossip.serf.members import MemberTable
-from dkronpy.cluster.gossip.serf.queries import MAX_RESPONSE_BYTES, QueryManager
+from dkronpy.cluster.gossip.serf.queries import MAX_RESPONSE_BYTES, QueryManager, QueryResult
 from dkronpy.cluster.gossip.swim.nodes import SwimNode
 from dkronpy.cluster.gossip.swim.sender import suspicion_timeout
 from dkronpy.cluster.gossip.swim.swim import Swim
@@ -143,10 +143,11 @@ class NameConflictResolver:
         self._context.call_later(_PROPAGATION_ROUNDS * self._profile.gossip_interval, self._vote)
 
     def _vote(self) -> None:
-        self._queries.send(InternalQueryName.CONFLICT, self._swim.me.name.encode(), collect=self._count_votes)
+        self._queries.send(InternalQueryName.CONFLICT, self._swim.me.name.encode(), on_close=self._count_votes)
 
-    def _count_votes(self, answers: dict[str, bytes]) -> None:
+    def _count_votes(self, result: QueryResult) -> None:
         """Count the votes. This node gives up the name unless it has a majority. Without votes nothing happens."""
+        answers = result.answers
         other = self._other
         self._other = None
         own_votes = sum(self._is_vote_for_self(*answer) for answer in answers.items())

@@ -6,14 +6,14 @@ import logging
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, TypeAlias
+from typing import Final
 
 from dkronpy.cluster.gossip.codec import serf_messages
 from dkronpy.cluster.gossip.codec.messages import GossipAddress, UserMessage, ip_bytes, ip_text
 from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack, unpack
 from dkronpy.cluster.gossip.codec.records import decode, encode
 from dkronpy.cluster.gossip.codec.serf_messages import FilterKind, QueryFlags, SerfQuery, SerfResponse, TagFilter
-from dkronpy.cluster.gossip.context import GossipContext, QueryAcked, QueryAnswered, QueryClosed
+from dkronpy.cluster.gossip.context import GossipContext
 from dkronpy.cluster.gossip.profile import GossipProfile
 from dkronpy.cluster.gossip.serf.lamport import LamportClock, RecentItems
 from dkronpy.cluster.gossip.serf.members import MemberTable
@@ -34,14 +34,13 @@ _MAX_RELAYS: Final = 5
 _MIN_PROTOCOL_FOR_RELAY: Final = 5
 
 
-AnswerCallback: TypeAlias = Callable[[dict[str, bytes]], None]
-"""Called with all answers by member, when the query closes."""
-
-
 @dataclass(eq=False, slots=True)
-class _OpenQuery:
+class QueryResult:
+    """One of this node's queries, with the members that have acknowledged it so far, and the answers by member."""
+
     id: int
-    collect: AnswerCallback | None
+    is_complete: Callable[[QueryResult], bool]
+    on_close: Callable[[QueryResult], None]
     acks: set[str] = field(default_factory=set[str])
     answers: dict[str, bytes] = field(default_factory=dict[str, bytes])
 
@@ -59,7 +58,7 @@ class QueryManager:
 
     def __post_init__(self) -> None:
         self._recent = RecentItems[int](self._clock.time)
-        self._open: dict[int, _OpenQuery] = {}
+        self._open: dict[int, QueryResult] = {}
         """This node's open queries, by their Lamport time."""
         self.broadcasts = BroadcastQueue()
 
@@ -79,11 +78,11 @@ class QueryManager:
         tags: Mapping[str, str] | None = None,
         ack: bool = False,
         relays: int = 0,
-        timeout: DurationNs = 0,
-        collect: AnswerCallback | None = None,
-    ) -> int:
-        """Query all members, or those with these names or with tags that match these regular expressions. Returns the
-        id that the query's effects carry.
+        is_complete: Callable[[QueryResult], bool] = lambda result: False,
+        on_close: Callable[[QueryResult], None] = lambda result: None,
+    ) -> QueryResult:
+        """Query all members, or those with these names or with tags that match these regular expressions. The result
+        fills until `is_complete` returns true or the time is up, and is then passed to `on_close`.
 
         Each answer is also relayed by `relays` other members. Raises ValueError if the query is too large."""
         filters = [bytes((FilterKind.NODE,)) + pack(list(nodes))] if nodes else []
@@ -98,41 +97,36 @@ class QueryManager:
             tuple(filters),
             QueryFlags.ACK if ack else 0,
             relays,
-            timeout or self.default_timeout(),
+            self.default_timeout(),
             name,
             payload,
         )
         encoded = serf_messages.encode_serf(query)
         if len(encoded) > MAX_QUERY_BYTES:
             raise ValueError(f"the query has {len(encoded)} bytes, and at most {MAX_QUERY_BYTES} are allowed")
-        self._open[query.ltime] = _OpenQuery(query.id, collect)
-        self._context.call_later(query.timeout, lambda: self.close(query.id))
+        result = self._open[query.ltime] = QueryResult(query.id, is_complete, on_close)
+        self._context.call_later(query.timeout, lambda: self._close(query.ltime))
         self.on_query(query)
         self.broadcasts.add(encoded)
         self._swim.sender.wake()
-        return query.id
+        return result
 
-    def close(self, query_id: int) -> None:
-        for ltime, open_query in self._open.items():
-            if open_query.id == query_id:
-                del self._open[ltime]
-                self._context.emit(QueryClosed(query_id))
-                if open_query.collect is not None:
-                    open_query.collect(open_query.answers)
-                break
+    def _close(self, ltime: int) -> None:
+        if result := self._open.pop(ltime, None):
+            result.on_close(result)
 
     def on_response(self, response: SerfResponse) -> None:
         """Handle an answer. With relays it can arrive several times."""
-        open_query = self._open.get(response.ltime)
-        if open_query is None or open_query.id != response.id:
+        result = self._open.get(response.ltime)
+        if result is None or result.id != response.id:
             log.debug("ignored an answer from %s: its query isn't open", response.from_)
-        elif response.flags & QueryFlags.ACK:
-            if response.from_ not in open_query.acks:
-                open_query.acks.add(response.from_)
-                self._context.emit(QueryAcked(open_query.id, response.from_))
-        elif response.from_ not in open_query.answers:
-            open_query.answers[response.from_] = response.payload
-            self._context.emit(QueryAnswered(open_query.id, response.from_, response.payload))
+            return
+        if response.flags & QueryFlags.ACK:
+            result.acks.add(response.from_)
+        else:
+            result.answers.setdefault(response.from_, response.payload)
+        if result.is_complete(result):
+            self._close(response.ltime)
 
     # ---- queries of other nodes
 

@@ -178,35 +178,9 @@ async def test_a_vanished_node_has_failed_and_a_leaving_one_has_left(tmp_path: P
         await settled(nodes, {f"n{number}" for number in range(5)})
         await nodes[4].vanish()
         await nodes[0].sees("n4", MemberStatus.FAILED)
-        await nodes[3].gossip.leave(forget=True)
+        await nodes[3].gossip.leave()
         await nodes[0].sees("n3", MemberStatus.LEFT)
-        assert not (tmp_path / "n3" / "members.json").exists()
         assert (tmp_path / "n2" / "members.json").exists()
-        await nodes[3].vanish()
-        async with our_node(tmp_path, "n3", address=nodes[3].address, profile=FAST) as again:
-            await asyncio.sleep(0.2)
-            assert set(again.members()) == {"n3"}, "n3 should have forgotten the others"
-            assert nodes[0].members()["n3"].status is MemberStatus.LEFT
-
-
-async def test_forgets_members_that_are_being_saved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    saving, saved, save = threading.Event(), threading.Event(), GossipFiles.save_members
-
-    def slow(files: GossipFiles, remembered: SavedMembers) -> None:
-        saving.set()
-        saved.wait(30)
-        save(files, remembered)
-
-    monkeypatch.setattr(GossipFiles, "save_members", slow)
-    async with our_node(tmp_path, "n1", profile=FAST) as first, our_node(tmp_path, "n2", profile=FAST) as second:
-        assert await first.gossip.join([second.address]) == 1
-        assert await asyncio.to_thread(saving.wait, 30)
-        leaving = [asyncio.create_task(node.gossip.leave(forget=True)) for node in (first, second)]
-        await asyncio.sleep(0.1)  # enough to delete the files too early
-        saved.set()
-        await asyncio.gather(*leaving)
-        assert not (tmp_path / "n1" / "members.json").exists()
-        assert not (tmp_path / "n2" / "members.json").exists()
 
 
 async def test_saves_members_again_after_a_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -426,7 +400,7 @@ async def _noise(tmp_path: Path) -> None:
                         await _stream(node.address, data)
         for node in nodes:
             result = await node.gossip.query("_serf_ping", ack=True, is_complete=lambda result: bool(result.acks))
-            assert result.acks == [node.gossip._settings.name]
+            assert result.acks == {node.gossip._settings.name}
             assert not node.running.done()
         assert set(nodes[1].members()) == {"n1"}, "a peer without the key joined"
 

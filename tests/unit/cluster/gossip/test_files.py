@@ -16,7 +16,7 @@ from dkronpy.cluster.gossip.serf.serf import LamportTimes
 OLD, NEW, OTHER = bytes(16), bytes(range(16)), bytes(range(32))
 
 
-def test_members_and_clocks_are_remembered_until_they_are_forgotten(tmp_path: Path) -> None:
+def test_members_and_clocks_are_remembered(tmp_path: Path) -> None:
     files = GossipFiles(tmp_path / "gossip")
     assert files.load_members() == SavedMembers()
     remembered = SavedMembers(
@@ -24,9 +24,6 @@ def test_members_and_clocks_are_remembered_until_they_are_forgotten(tmp_path: Pa
     )
     files.save_members(remembered)
     assert GossipFiles(tmp_path / "gossip").load_members() == remembered
-    files.delete_members()
-    files.delete_members()
-    assert files.load_members() == SavedMembers()
 
 
 @pytest.mark.parametrize("damage", [b"", b"{", b'{"members": 7}', b"\xff"])

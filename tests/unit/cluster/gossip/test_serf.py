@@ -44,9 +44,6 @@ from dkronpy.cluster.gossip.context import (
     LeaveDone,
     MembersChanged,
     NameLost,
-    QueryAcked,
-    QueryAnswered,
-    QueryClosed,
     SendPacket,
     StartPushPull,
 )
@@ -393,19 +390,19 @@ def test_answers_are_relayed() -> None:
 
 def test_each_answer_counts_once_until_the_query_is_closed() -> None:
     node = Node(peers=2)
-    number = node.serf.queries.send("load", b"x", ack=True)
-    assert [effect for effect in node.serf.take_effects() if not isinstance(effect, SendPacket)] == [
-        QueryAcked(number, "me")
-    ]
+    closed = []
+    result = node.serf.queries.send("load", b"x", ack=True, on_close=closed.append)
+    number = result.id
+    assert result.acks == {"me"}
     answer, ack = SerfResponse(1, number, "n1", 0, b"a"), SerfResponse(1, number, "n1", QueryFlags.ACK)
-    wrong = (SerfResponse(1, number ^ 1, "n1"), SerfResponse(2, number, "n1"))
-    node.says(answer, answer, ack, ack, *wrong)
-    assert node.serf.take_effects() == [QueryAnswered(number, "n1", b"a"), QueryAcked(number, "n1")]
-    effects = node.wait(3.3)
-    assert effects.count(QueryClosed(number)) == 1
+    wrong = (SerfResponse(1, number ^ 1, "n2"), SerfResponse(2, number, "n2"))
+    node.says(answer, SerfResponse(1, number, "n1", 0, b"again"), ack, ack, *wrong)
+    assert closed == []
+    early = node.serf.queries.send("load", ack=True, is_complete=lambda _: True, on_close=closed.append)
+    node.wait(3.3)
+    assert closed == [early, result]
     node.says(SerfResponse(1, number, "n2"))
-    node.serf.queries.close(number)
-    assert node.serf.take_effects() == []
+    assert (result.acks, result.answers) == ({"me", "n1"}, {"n1": b"a"})
     with pytest.raises(ValueError, match="at most 1024 are allowed"):
         node.serf.queries.send("load", bytes(1024))
 
