@@ -152,7 +152,7 @@ class Agent:
         self._status_tasks: set[asyncio.Task[None]] = set()
         """The tasks that log the status. The event loop only keeps weak references to tasks."""
         self._reachability = Reachability(
-            settings.node_name, self._gossip, self._nodes, lambda: bool(self._node.session)
+            settings.node_name, self._gossip, self._nodes, lambda: bool(self._node.session), self.is_stopping
         )
         self._diagnostics = NodeDiagnostics(self._node, self._certificates, settings.data_dir, self._reachability)
         self._diagnostics.hints = startup.advise_on_loopback(settings, in_container=startup.is_in_container())

@@ -20,6 +20,7 @@ from dkronpy.cluster.gossip.context import RejectedError, UnreachableError
 from dkronpy.cluster.gossip.gossip import Gossip
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
+from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.net.sockets import probe_connection
 from dkronpy.util.periodic import run_periodically
@@ -127,6 +128,7 @@ class Reachability:
     _gossip: Gossip
     _nodes: Callable[[], Sequence[Member]]
     _has_session: Callable[[], bool]
+    _is_stopping: Callable[[], bool]
 
     def __post_init__(self) -> None:
         self.own = PortFindings()
@@ -152,7 +154,7 @@ class Reachability:
 
         def steady(member: Member) -> Member:
             report = self.others.closed.get(member.name, _ALL_OPEN)
-            if report.flaps and member.status in (MemberStatus.ALIVE, MemberStatus.FAILED):
+            if report.flaps and member.status in EXPECTED_STATUSES:
                 return member.with_status(MemberStatus.FAILED if report.blocks_runs else MemberStatus.ALIVE)
             return member
 
@@ -160,11 +162,13 @@ class Reachability:
 
     async def run(self) -> None:
         self._gossip.driver.on_request = self._answer
-        await run_periodically(self._run_due_checks, _TICK_SECONDS, wait_first=True)
+        await run_periodically(
+            self._run_due_checks, _TICK_SECONDS, wait_first=True, only_if=lambda: not self._is_stopping()
+        )
 
     def _begin_round(self) -> None:
         driver = self._gossip.driver
-        nodes = {node.name: node for node in self._nodes()}
+        nodes = self._staying_nodes()
         seconds = max(ROUND_SECONDS, len(nodes) * CHECK_SPACING_SECONDS)
         self._round += 1
         self._round_ends_at = time.monotonic() + seconds
@@ -187,7 +191,7 @@ class Reachability:
             self._due.update(self._live_servers())
         if not self._due:
             return
-        nodes = {node.name: node for node in self._nodes()}
+        nodes = self._staying_nodes()
         async with asyncio.TaskGroup() as group:
             for name in self._due & nodes.keys():
                 group.create_task(self._check(nodes[self._name], nodes[name]))
@@ -205,6 +209,12 @@ class Reachability:
             return
         if not findings.is_unconfirmed(peer.name):
             self._due.discard(peer.name)
+
+    def _staying_nodes(self) -> dict[str, Member]:
+        """Return this node and those that don't leave. A leaving node gossips on after it has closed its RPC port."""
+        return {
+            node.name: node for node in self._nodes() if node.status in EXPECTED_STATUSES or node.name == self._name
+        }
 
     def _live_servers(self) -> list[str]:
         return [node.name for node in self._nodes() if self._can_ask(node) and node.is_alive]
@@ -238,7 +248,7 @@ class Reachability:
                 self.own.record(server.name, PortReport(problem, is_answer=False))
 
     async def _answer(self, body: bytes, source: str) -> bytes:
-        nodes = {node.name: node for node in self._nodes()}
+        nodes = self._staying_nodes()
         try:
             request = msgspec.json.decode(body, type=_CheckRequest)
             node = nodes[request.node]

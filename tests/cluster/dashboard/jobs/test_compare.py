@@ -68,7 +68,7 @@ def test_see_what_differs(sides: TwoSides, tmp_path: Path) -> None:
     browser = sides.browser
     sides.job("native")
     sides.sign_in(ROOT, "/")
-    browser.shows("Healthy")
+    browser.shows("No job is broken.")
     assert "Compare" not in sides.menu()
     sides.open("/compare")
     browser.shows("No jobs are compared yet", "--shadow")

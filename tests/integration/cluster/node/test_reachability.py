@@ -38,7 +38,7 @@ async def start(tmp_path, monkeypatch):
             gossip = (
                 await stack.enter_async_context(our_node(tmp_path, name, tags=tags, profile=PROFILE, key=bytes(16)))
             ).gossip
-            checks = Reachability(name, gossip, gossip.members, lambda: has_session)
+            checks = Reachability(name, gossip, gossip.members, lambda: has_session, lambda: False)
             if version != "0.3.0":
                 task = asyncio.create_task(checks.run())
                 stack.push_async_callback(asyncio.wait, [task])
@@ -174,3 +174,12 @@ async def test_a_slow_check_does_not_keep_nodes_from_joining(start) -> None:
     server.gossip.driver._reading = asyncio.Semaphore(1)
     server.gossip.driver.on_request = join_meanwhile
     assert await agent.gossip.driver.ask(agent.gossip.members()[1], b"", 60) == b"1"
+
+
+async def test_a_node_that_leaves_may_close_its_ports(start) -> None:
+    server = await start("s1")
+    agent = await start("a1", "0.3.0")
+    agent.rpc.close()
+    await wait_for(lambda: server.checks.others.closed)
+    await agent.gossip.leave()
+    await wait_for(lambda: not server.checks.others.closed)
