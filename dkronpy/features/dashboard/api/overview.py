@@ -33,6 +33,7 @@ from dkronpy.features.dashboard.api.last_day import MINUTES_PER_DAY, LastDayCoun
 from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, latest_first
 from dkronpy.features.migration.store.migrations import migrating_jobs
 from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.resources import find_jobs_needing
 
 SHOWN_MINUTES: Final = 60
 SHOWN_RUNS: Final = 20
@@ -287,9 +288,8 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         provisions = self._context.provisions
         users = self._mirror.references
         missing = filter(self._context.scope_of(visibility).sees_reference, filter(provisions.describe_missing, users))
-        if visibility.unlimited:
-            return provisions.warnings({reference: users[reference] for reference in missing})
-        return provisions.warnings({reference: visibility.jobs.keys() & users[reference] for reference in missing})
+        jobs = {reference: visibility.jobs.keys() & find_jobs_needing(self._mirror, reference) for reference in missing}
+        return provisions.warnings(jobs)
 
     def _usual_seconds(self, job: str) -> float | None:
         return schemas.seconds_or_null(usual_duration(state_of(self._mirror, job)))
