@@ -14,6 +14,7 @@ from dkronpy.cli.base.output import Column, Detail, Listing, pluralize, state_st
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.members import (
+    ADDRESS_TAG,
     add_rpc_addr_option,
     connect_to_server,
     describe_limits,
@@ -30,7 +31,7 @@ from dkronpy.client import DEFAULT_URL, NotFound, Refused, Unavailable, Unreacha
 from dkronpy.util.net.hosts import join_host_port
 
 if TYPE_CHECKING:
-    from dkronpy.client import Pause, Silence
+    from dkronpy.client import Member, Pause, Silence
     from dkronpy.cluster.node.local_status import LocalStatus
 
 _ELECTION_WAIT_SECONDS: Final = 10.0
@@ -249,12 +250,17 @@ def leave_cluster(context: CommandContext, arguments: Namespace) -> None:
     with report_node_impact(context, client, node, permanent=True):
         if member is None:
             client.leave()
-        elif is_server(member):
+        elif is_server(member) and not _has_private_api(member):
             connect_to_server(context, client, member).leave()  # asking the server itself works with every release
         else:
             client.leave(node)
         name = client.url if member is None else node
         context.output.print_result({"left": name}, f"{name} is leaving the cluster.")
+
+
+def _has_private_api(server: Member) -> bool:
+    """Whether the API listens on loopback in a cluster of several machines, as it does by default."""
+    return server["Tags"].get(ADDRESS_TAG, "").startswith("127.") and not server["Addr"].startswith("127.")
 
 
 def pause_scheduling(context: CommandContext, arguments: Namespace) -> None:

@@ -100,3 +100,11 @@ def test_without_a_server_here_the_host_is_asked_but_gets_no_token(
         monkeypatch.setenv("DKRON_API_TOKEN", token)
         assert dkron("raft", "remove-peer", "--peer-id", "s3", "--rpc-addr", "127.0.0.1:7000").code == code
     assert [request.method for request in server.requests] == ([] if token else ["GET", "GET", "DELETE"])
+
+
+def test_a_server_whose_api_is_on_its_loopback_is_asked_through_the_cluster(dkron: Dkron, server: FakeServer) -> None:
+    other = member("s2", http_addr=server.url.removeprefix("http://")) | {"Addr": "192.0.2.3"}
+    server.on("GET", "/v1/members", [other])
+    server.on("POST", "/v1/nodes/s2/leave", {})
+    assert dkron("leave", "--node", "s2").code == 0
+    assert [request.path for request in server.seen("POST")] == ["/v1/nodes/s2/leave"]
