@@ -75,4 +75,4 @@ async def test_such_a_job_can_be_disabled_but_not_enabled(api: TestClient) -> No
 async def test_a_pruned_job_lacks_nothing(api: TestClient) -> None:
     await restored(api, json.dumps([job("a", applied_set="shop", notify=["gone"], **using("db"))]))
     await applied(api, applied_set="shop", prune=True, force=True)
-    assert await warnings(api, "/health") == []
+    assert await warnings(api) == await warnings(api, "/health") == []
