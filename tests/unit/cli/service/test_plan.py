@@ -69,3 +69,10 @@ def test_a_users_service_lingers_and_stays_in_the_home():
 
 def test_uninstalling_nothing_takes_no_step():
     assert plan.plan_uninstall(MachineState(LAYOUT)) == []
+
+
+def test_deploy_has_real_copies_of_the_units():
+    """Links would break in a copy or a download of that folder."""
+    for unit in (ROOT / "dkronpy/cli/service/units").iterdir():
+        assert not (ROOT / "deploy/systemd" / unit.name).is_symlink()
+        assert SHIPPED[unit.name] == unit.read_text(), "run cp dkronpy/cli/service/units/* deploy/systemd"
