@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from enum import IntEnum
 from functools import cached_property
-from typing import Final, Self
+from typing import Final, NamedTuple, Self
 
 from dkronpy.cli.base.output import Output, OutputFormat, sanitize
 from dkronpy.cli.base.terminal import format_time
@@ -66,18 +66,26 @@ def as_usage_error(prefix: str = "") -> Generator[None]:
         raise UsageError(f"{prefix}{error}") from error
 
 
-def read_client_file(*folders: str | os.PathLike[str]) -> tuple[str, str]:
-    """Return the URL and the token of this machine's server, which `dkron service install` leaves for its owner."""
+class LocalServer(NamedTuple):
+    """How to reach this machine's server. The token and the certificate to trust are only for this URL."""
+
+    url: str = DEFAULT_URL
+    token: str = ""
+    ca_file: str = ""
+
+
+def read_client_file(*folders: str | os.PathLike[str]) -> LocalServer:
+    """Return what `dkron service install` has left for the server's owner, from the first folder that has it."""
     for path in (os.path.join(folder, CLIENT_FILE_NAME) for folder in folders):
         try:
             with open(path, "rb") as file:
                 client = json.load(file)
-            return client["url"], client["token"]
+            return LocalServer(*(str(client[name]) for name in LocalServer._fields))
         except OSError:  # there is no such service, or it is somebody else's
             continue
         except (ValueError, KeyError, TypeError):
             sys.stderr.write(f"dkron: {path} is damaged: dkron service install writes it again\n")
-    return DEFAULT_URL, ""
+    return LocalServer()
 
 
 class CommandContext:
@@ -88,9 +96,11 @@ class CommandContext:
     def __init__(self, arguments: Namespace) -> None:
         # Global options have no defaults, so `arguments` lacks the ones that weren't given.
         options = vars(arguments)
-        local_url, local_token = read_client_file(os.path.expanduser("~/.dkron"), "/etc/dkron")
-        self.url: str = options.get("api") or os.environ.get("DKRON_API_URL") or local_url
-        self.token = os.environ.get("DKRON_API_TOKEN", local_token if self.url == local_url else "")
+        self.local_server = read_client_file(os.path.expanduser("~/.dkron"), "/etc/dkron")
+        if "DKRON_API_TOKEN" in os.environ:  # even if it is empty
+            self.local_server = self.local_server._replace(token="")
+        self.url: str = options.get("api") or os.environ.get("DKRON_API_URL") or self.local_server.url
+        self.token = os.environ.get("DKRON_API_TOKEN", "")
         self._tls_files = [options.get(name) for name in Certificates._fields]
         default_format = OutputFormat.PRETTY if sys.stdout.isatty() else OutputFormat.TABULAR
         self.output = Output(OutputFormat(options.get("format", default_format)))
@@ -116,9 +126,11 @@ class CommandContext:
             return certificates(*self._tls_files)
 
     def create_client(self, url: str) -> Client:
-        """Return a client of another server, with the same token and certificates."""
+        """Return a client of any server, with the user's token and certificates, or those of the local server."""
+        local = self.local_server if url == self.local_server.url else LocalServer()
+        files = self.certificates._replace(ca_file=self.certificates.ca_file or local.ca_file)
         with as_usage_error():
-            client = Client(url, token=self.token, **self.certificates._asdict())
+            client = Client(url, token=local.token or self.token, **files._asdict())
         self._clients.append(client)
         return client
 

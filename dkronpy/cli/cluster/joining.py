@@ -4,12 +4,15 @@ A job without tags runs on every node. Before a second node joins, the user must
 
 from __future__ import annotations
 
+import json
+import re
 import shlex
 import shutil
 import sys
 from argparse import BooleanOptionalAction, Namespace
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
+from urllib.parse import unquote
 
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Listing, sanitize
@@ -114,8 +117,27 @@ def _fetch_join_command(client: Client, *, agent: bool, service: bool | None, tt
 
 
 def _format_command_line(command: CommandLine, program: Sequence[str]) -> str:
+    if command["arguments"][0] == "service" and (wheel := _find_own_wheel()):
+        program = ["pipx", "run", "--spec", wheel, "dkron"]  # The new machine has no dkron yet.
     variables = [f"{name}={shlex.quote(value)}" for name, value in command["environment"].items()]
     return " ".join([*variables, shlex.join([*program, *command["arguments"]])])
+
+
+def _find_own_wheel() -> str:
+    """Return the wheel that this program came from, with the installed extras, as pip takes it; "" if there is none."""
+    from importlib.metadata import distributions  # slow to load
+
+    package = next(iter(distributions(name="dkronpy")), None)
+    if package is None:
+        return ""
+    url: str = json.loads(package.read_text("direct_url.json") or "{}").get("url", "")
+    if not url.endswith(".whl"):
+        return ""
+    needs = re.findall(r"(?m)^([\w.-]+).*extra == .([\w-]+)", "\n".join(package.requires or ()))
+    missing = {extra for library, extra in needs if not any(distributions(name=library))}
+    installed = sorted({extra for _, extra in needs} - missing - {"grpc"})  # etcd's client always brings grpc
+    extras = f"[{','.join(installed)}]" if installed else ""
+    return f"./{unquote(url.rpartition('/')[2])}{extras}" if url.startswith("file:") else f"dkronpy{extras} @ {url}"
 
 
 def _explain_remote_join(join: JoinCommand, program: Sequence[str]) -> list[str]:

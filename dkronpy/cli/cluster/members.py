@@ -64,6 +64,16 @@ def find_member(members: Sequence[Member], name: str) -> Member:
     raise CommandError(f"no member {name}; the members are: {known}", ExitCode.NOT_FOUND)
 
 
+def can_connect_to(context: CommandContext, server: Member) -> bool:
+    """Whether this command can use a server's own API. By default, that only listens on its machine's loopback."""
+    if context.local_server.token and context.url == context.local_server.url:
+        return False  # that token is sent nowhere else
+    host, _ = _read_address_tag(server, ADDRESS_TAG)
+    if not (host in ("localhost", "::1") or host.startswith("127.")):
+        return True
+    return server["Addr"].startswith("127.") or any(server["Addr"] in own for own in _resolve_host_candidates(host))
+
+
 def connect_to_server(context: CommandContext, current_client: Client, server: Member) -> Client:
     """Return a client for the API address in a server's tags. Raises CommandError if another server answers there."""
     name = server["Name"]

@@ -260,7 +260,7 @@ def _build_record_command(context: CommandContext, crontab: Crontab) -> str:
     for (option, variable), file in zip(TLS_FILE_VARIABLES.items(), context.certificates, strict=True):
         if file and variable not in text:
             words += [option, str(Path(file).absolute())]
-    if context.token and "DKRON_API_TOKEN" not in text:
+    if (context.token or context.local_server.token) and "DKRON_API_TOKEN" not in text:
         context.note(f"dkron: the server may want a token: set DKRON_API_TOKEN in {place}")
     return shlex.join(words)
 

@@ -38,14 +38,17 @@ def _describe_install(parser: CommandParser) -> None:
 
 
 def _install(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cli.service.installer import install
+    from dkronpy.cli.service.installer import ServiceInstaller, explain_errors
 
     parser = CommandParser("dkron service install")
     _describe_install(parser)
-    install(context, *parser.parse_known_args(arguments.words))
+    own, agent_options = parser.parse_known_args(arguments.words)
+    with explain_errors():
+        ServiceInstaller(context, own).install(agent_options, own.join_token, own.drop_in)
 
 
 def _uninstall(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cli.service.installer import uninstall
+    from dkronpy.cli.service.installer import ServiceInstaller, explain_errors
 
-    uninstall(context, arguments)
+    with explain_errors():
+        ServiceInstaller(context, arguments).uninstall()

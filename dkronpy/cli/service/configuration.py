@@ -13,7 +13,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cli.base.context import CLIENT_FILE_NAME, UsageError
+from cryptography.x509 import SubjectAlternativeName
+
+from dkronpy.cli.base.context import CLIENT_FILE_NAME, LocalServer, UsageError
 from dkronpy.cli.service.plan import SERVER_UNIT, MachineState, WriteFile
 from dkronpy.cluster.config import HostPort, Settings, SettingsError, load, sources
 from dkronpy.cluster.config.addresses import reachable_ip
@@ -24,6 +26,7 @@ from dkronpy.cluster.rpc.join_token import JoinToken, redeem_join_token
 from dkronpy.cluster.rpc.tls import load_rpc_tls
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.util.files.text import read_text
+from dkronpy.util.tls.pem import PemFile
 
 _KEYS: Final = (*SETTING_KEYS.values(), CONFIG_FILE_KEY)
 _RawValues = dict[str, str | list[str]]
@@ -36,12 +39,16 @@ class ServiceConfiguration:
         """Raises SettingsError and UsageError."""
         self._machine = machine
         self._folder = machine.layout.settings
+        self._how_to_move = (
+            f"To join another cluster, uninstall it, and delete {self._folder} and {machine.layout.data}."
+        )
         self._diagnostics = diagnostics = sources.ConfigDiagnostics()
         self.notes = diagnostics.warnings
         self.files: list[WriteFile] = []
         found = sources.find_file([self._folder], diagnostics)
         self.path = found or self._folder / "dkron.yml"
         self._stored = _values(sources.read_file(found, _KEYS, diagnostics)) if found else {}
+        self._from_unit = sources.read_environment(machine.environment, _KEYS, diagnostics)
         given = sources.read_environment(environment, _KEYS, diagnostics) | sources.read_flags(
             options, _KEYS, diagnostics
         )
@@ -57,13 +64,15 @@ class ServiceConfiguration:
         """Whether the node is new in its role. Any other node gets no defaults, which would change how it works."""
 
     def _get(self, name: str) -> str | list[str]:
-        return (self._stored | self._given).get(name, "")
+        return (self._stored | _values(self._from_unit) | self._given).get(name, "")
 
     def redeem(self, token: JoinToken, *, dry_run: bool) -> None:
         """Add the cluster's settings. Raises JoinError."""
         if not self.is_new:
-            fix = f"uninstall it, and delete {self._folder} and {self._machine.layout.data}"
-            self.notes.append(f"The token is not used, as this node is set up. To move it to another cluster, {fix}.")
+            if not (self._get("retry-join") or self._get("join")):
+                fixes = [self._how_to_move, "To keep its cluster, leave out the token."]
+                raise UsageError("this node was set up as the first server of a cluster", fixes)
+            self.notes.append(f"The token is not used, as this node is set up. {self._how_to_move}")
         elif self.server != token.server:
             fix = "servers: add --server" if token.server else "agents: write --server=false"
             raise UsageError(f"this token is for {fix}, or get another with dkron cluster join-command")
@@ -81,8 +90,8 @@ class ServiceConfiguration:
             for name, content in grant.files.items():
                 self._add_secret_file(name, content.decode(errors="surrogateescape"))
             granted = _values(sources.read_flags(grant.arguments, _KEYS, self._diagnostics))
-            own = {name: value for name, value in self._stored.items() if value and name != "encrypt"}
-            self._given = granted | own | self._given
+            missing = {name: value for name, value in granted.items() if name == "encrypt" or not self._get(name)}
+            self._given = missing | self._given
             self.notes += grant.notes
 
     def _add_secret_file(self, setting: str, text: str) -> None:
@@ -103,30 +112,31 @@ class ServiceConfiguration:
         if self.server and as_bool(self._get("allow-unauthenticated")) is not True:
             self._add_secret_file("http-token-file", f"write {secrets.token_urlsafe(32)} admin\n")
 
-    def complete(self, unit_environment: Mapping[str, str]) -> Settings:
+    def complete(self) -> Settings:
         """Add the defaults and the remaining files. Returns the settings as the node will read them."""
         if self.is_new:
             self._add_defaults()
         stored = self._stored
         if stored.get("encrypt") not in (None, "", self._get("encrypt")):
-            fix = f"To join another cluster, uninstall it, and delete {self._folder} and {self._machine.layout.data}."
-            raise UsageError(
-                f"this node has another key in {self.path}", ["dkron keyring changes a cluster's key.", fix]
-            )
+            fixes = ["dkron keyring changes a cluster's key.", self._how_to_move]
+            raise UsageError(f"this node has another key in {self.path}", fixes)
+        for name, variable in self._from_unit.items():
+            if self._given.get(name, variable.value) != variable.value:
+                raise UsageError(f"{self._machine.unit} sets {variable.source}, which wins: change or remove it there")
         changes = {name: value for name, value in self._given.items() if stored.get(name) != value}
         text = self._machine.files.get(self.path, "")
         for name, value in changes.items():
             text = _set_yaml_key(text, name, value)
         tokens = next((file.text for file in self.files if str(file.path) == self._get("http-token-file")), "")
-        settings = self._load(text, tokens, stored | changes, unit_environment)
+        settings = self._load(text, tokens, stored | changes)
         self.files.append(WriteFile(self.path, text, 0o640, ("root", "dkron"), ", ".join(changes)))
         if settings.server:
             tokens = tokens or (read_text(settings.http_token_file) if settings.http_token_file else "")
-            client = {"url": _local_url(settings), "token": find_write_token(tokens)}
-            self.files.append(WriteFile(self._folder / CLIENT_FILE_NAME, json.dumps(client) + "\n", 0o600))
+            client = LocalServer(_local_url(settings), find_write_token(tokens), str(settings.http_cert_file or ""))
+            self.files.append(WriteFile(self._folder / CLIENT_FILE_NAME, json.dumps(client._asdict()) + "\n", 0o600))
         return settings
 
-    def _load(self, text: str, tokens: str, expected: _RawValues, environment: Mapping[str, str]) -> Settings:
+    def _load(self, text: str, tokens: str, expected: _RawValues) -> Settings:
         with tempfile.TemporaryDirectory() as folder:
             draft = Path(folder, self.path.name)
             draft.write_text(text, "utf-8", "surrogateescape")
@@ -144,7 +154,7 @@ class ServiceConfiguration:
                 Path(folder, "tokens").write_text(tokens, "utf-8", "surrogateescape")
                 flags.append(f"--http-token-file={folder}/tokens")
             try:
-                return load(flags, environment).settings
+                return load(flags, self._machine.environment).settings
             except SettingsError as error:
                 raise SettingsError(str(error).replace(f"{draft}: ", "").splitlines()) from None
 
@@ -172,7 +182,16 @@ def _set_yaml_key(text: str, name: str, value: str | list[str]) -> str:
 
 
 def _local_url(settings: Settings) -> str:
+    """Return the API's URL, if possible with a host that its certificate names. Raises BadCertificateError."""
     address = settings.http_addr
-    if address.is_unspecified:  # a certificate has the machine's name
-        address = HostPort(socket.getfqdn() if settings.http_cert_file else "127.0.0.1", address.port)
-    return f"{settings.http_scheme}://{address}"
+    hosts = ["127.0.0.1", settings.advertise_addr.host] if address.is_unspecified else [address.host]
+    if settings.http_cert_file:
+        # Only this machine's names count: any other in the certificate may lead to another server.
+        hosts += ["localhost"] if "127.0.0.1" in hosts else []
+        hosts += [socket.getfqdn(), socket.gethostname()]
+        extensions = [
+            each.value for each in PemFile("http-cert-file", settings.http_cert_file).certificates()[0].extensions
+        ]
+        names = {str(name.value) for each in extensions if isinstance(each, SubjectAlternativeName) for name in each}
+        hosts = [host for host in hosts if names & {host, f"*.{host.partition('.')[2]}"}] or hosts
+    return f"{settings.http_scheme}://{HostPort(hosts[0], address.port)}"

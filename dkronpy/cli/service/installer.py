@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 import shutil
 import tempfile
 import time
@@ -39,20 +38,8 @@ _WAIT_SECONDS: Final = 120.0
 _POLL_INTERVAL_SECONDS: Final = 0.25
 
 
-def install(context: CommandContext, arguments: Namespace, options: Sequence[str]) -> None:
-    if arguments.user and arguments.drop_in:
-        raise UsageError("--drop-in needs root: leave out --user")
-    with _explain_errors():
-        ServiceInstaller(context, arguments).install(options, arguments.join_token, arguments.drop_in)
-
-
-def uninstall(context: CommandContext, arguments: Namespace) -> None:
-    with _explain_errors():
-        ServiceInstaller(context, arguments).uninstall()
-
-
 @contextmanager
-def _explain_errors() -> Generator[None]:
+def explain_errors() -> Generator[None]:
     try:
         yield
     except SettingsError as error:
@@ -72,6 +59,8 @@ class ServiceInstaller:
         os.umask(0o022)  # the service's user must be able to read the program
 
     def install(self, options: Sequence[str], token_option: str | None, drop_ins: Sequence[str] | None) -> None:
+        if self._layout.user and drop_ins:
+            raise UsageError("--drop-in needs root: leave out --user")
         machine = self._machine
         environment = dict(os.environ)
         token_variable = environment.pop("DKRON_JOIN_TOKEN", None) or None
@@ -80,7 +69,7 @@ class ServiceInstaller:
         configuration = ServiceConfiguration(machine, options, environment)
         if token is not None:
             configuration.redeem(token, dry_run=self._dry_run)
-        settings = configuration.complete(self._read_unit_environment())
+        settings = configuration.complete()
         notes = [*configuration.notes, *self._release.notes, *(_check_etcd(settings) if configuration.is_new else ())]
         unit = plan.SERVER_UNIT if settings.server else plan.AGENT_UNIT
         shipped = {file.name: file.read_text() for file in Path(__file__).with_name("units").iterdir()}
@@ -114,11 +103,6 @@ class ServiceInstaller:
             self._say(f"The settings stay in {layout.settings}, and the data in {layout.data}.")
         if self._machine.unit and plan.LeaveCluster() not in steps:
             self._say("If this node is gone for good, run dkron cluster remove NODE on a server.")
-
-    def _read_unit_environment(self) -> dict[str, str]:
-        """Return the variables that the admin has given the unit, because they may be settings."""
-        words = shlex.split(read_unit(self._layout, self._machine.unit)["Environment"]) if self._machine.unit else []
-        return {name: value for name, _, value in (word.partition("=") for word in words)}
 
     def _say(self, *lines: str) -> None:
         for line in lines:
@@ -204,9 +188,8 @@ class ServiceInstaller:
 
     def _connect(self) -> Client:
         """Return a client of this machine's server, wherever DKRON_API_URL points."""
-        url, token = read_client_file(self._layout.settings)
-        self._context.token = token or self._context.token
-        return self._context.create_client(url)
+        self._context.local_server = read_client_file(self._layout.settings)
+        return self._context.create_client(self._context.local_server.url)
 
     def _check_quorum(self) -> None:
         """Raise CommandError if the store has a majority that it would lose without this server."""
@@ -240,12 +223,9 @@ class ServiceInstaller:
         if settings.advertise_addr.is_loopback:
             return
         try:
-            self._say(
-                "To add a server within the next hour, run this on its machine:",
-                f"  {service_line(client, agent=False)}",
-            )
-            self._say("To add an agent:", f"  {service_line(client, agent=True)}")
-            self._say("Where dkron is not installed yet, write pipx run --spec WHEEL before the word dkron.")
+            self._say("To add a machine within the next hour, run its line there. It needs the same wheel.")
+            self._say("A server:", f"  {service_line(client, agent=False)}")
+            self._say("An agent:", f"  {service_line(client, agent=True)}")
         except ClientError as error:
             self._context.warn(f"to add machines, run dkron cluster join-command; just now, it failed: {error}")
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import glob
 import os
 import pwd
+import re
 import shlex
 import subprocess
 import time
@@ -44,19 +46,31 @@ def inspect_machine(layout: ServiceLayout) -> MachineState:
     unit = next(iter(active + enabled), "")
     paths = [*layout.settings.glob("dkron.*"), layout.settings / "tokens", *layout.units.glob("dkron-*.service")]
     paths += layout.units.glob("dkron-*.service.d/*.conf")
+    variable_files = _find_environment_files(layout, unit) if unit else []
+    assignments = shlex.split(units[unit]["Environment"]) if unit else []
+    for file in variable_files:
+        assignments += file.read_text("utf-8", "replace").replace("\\\n", "").splitlines()
+    # Quotes stay, since the loader of the settings removes them. It also ignores the names that comments yield.
+    environment = {name.strip(): value.strip() for name, _, value in (each.partition("=") for each in assignments)}
     outdated = False
     if active:
         started = time.time() - time.monotonic() + int(units[unit]["ExecMainStartTimestampMonotonic"]) / 1e6
-        programs = (layout.launcher, layout.launcher.resolve())
-        outdated = any(path.lstat().st_mtime > started for path in (*paths, *programs) if path.exists())
+        inputs = (*paths, *variable_files, layout.launcher, layout.launcher.resolve())
+        outdated = any(path.lstat().st_mtime > started for path in inputs if path.exists())
     files = {path: "" for path in (layout.settings, layout.command) if path.exists()}
     paths += [layout.settings / CLIENT_FILE_NAME]
     files |= {path: path.read_text("utf-8", "surrogateescape") for path in paths if path.is_file()}
     links = {path: path.readlink() for path in (layout.launcher, layout.command) if path.is_symlink()}
     unused = [folder for folder in layout.program.glob("releases/*") if not is_in_use(folder)]
     return MachineState(
-        layout, files, links, _has_account(layout), unit, unit in enabled, bool(active), outdated, unused
+        layout, files, links, _has_account(layout), unit, unit in enabled, bool(active), outdated, unused, environment
     )
+
+
+def _find_environment_files(layout: ServiceLayout, unit: str) -> list[Path]:
+    listed = run_program(*layout.systemctl("show", "--value", "--property=EnvironmentFiles", unit))
+    patterns = re.findall(r"(.+) \(ignore_errors=", listed)
+    return [Path(path) for pattern in patterns for path in sorted(glob.glob(pattern))]
 
 
 def _has_account(layout: ServiceLayout) -> bool:

@@ -59,6 +59,8 @@ class MachineState:
     outdated: bool = False
     """Whether the node's files have changed since it started, as they have after an interrupted installation."""
     unused_releases: Sequence[Path] = ()
+    environment: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
+    """The variables that the admin has given the unit, which may be settings."""
 
 
 @dataclass(frozen=True)
@@ -124,6 +126,8 @@ def plan_install(
     if not machine.unit or layout.settings not in machine.files:
         steps.append(("install", "-d", *(["-m700"] if layout.user else ["-m750", "-gdkron"]), layout.settings))
     steps += [file for file in files if machine.files.get(file.path) != file.text]
+    if unit == AGENT_UNIT:  # Any user could listen at a former server's port, and would get its token.
+        unwanted = [*unwanted, layout.settings / CLIENT_FILE_NAME]
     steps += [("rm", path) for path in unwanted if path in machine.files]
     if is_new_release:
         steps.append(("ln", "-sft", layout.launcher.parent, *(release / "bin" / name for name in PROGRAMS)))

@@ -288,6 +288,10 @@ def test_a_service_is_installed_repaired_and_removed(tmp_path: Path) -> None:
         assert sh("find /etc/dkron -perm /007") == ""
         assert "Nothing to change" in sh(install)
 
+        drop_in = "/etc/systemd/system/dkron-server.service.d/own.conf"
+        sh(f"echo DKRON_REGION=eu >/etc/own; printf '[Service]\\nEnvironmentFile=/etc/own' >{drop_in}")
+        assert "sets DKRON_REGION" in sh(f"systemctl daemon-reload; ! {dkron} service install --region us 2>&1")
+
         sh(f"{dkron} service uninstall; test -s /var/lib/dkron/store.db; test ! -L {dkron}")
         assert sh("systemctl show --value -p LoadState dkron-server") == "not-found"
         assert sh("grep encrypt /etc/dkron/dkron.yml") == key

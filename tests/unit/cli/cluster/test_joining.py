@@ -7,6 +7,7 @@ import json
 import shlex
 import shutil
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -89,6 +90,34 @@ def test_a_lifetime_asks_for_a_token_and_never_for_the_key(dkron: Dkron, server:
     assert server.seen("GET") == []
 
 
+@pytest.fixture
+def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The metadata of a dkronpy that has the libraries of the extra `a`, and only some of `b`."""
+    (folder := tmp_path / "dkronpy-1.dist-info").mkdir()
+    needs = ("msgspec>=0.1; extra == 'a'", "msgspec; extra == 'b'", "not-installed; extra == 'b'")
+    (folder / "METADATA").write_text("".join(f"Requires-Dist: {need}\n" for need in needs))
+    monkeypatch.syspath_prepend(tmp_path)
+    return folder
+
+
+@pytest.mark.parametrize(
+    ("origin", "prefix"),
+    [
+        ("file:///root/dkronpy-1%2Bx.whl", "pipx run --spec './dkronpy-1+x.whl[a]' "),
+        ("https://example.com/dkronpy-1.whl", "pipx run --spec 'dkronpy[a] @ https://example.com/dkronpy-1.whl' "),
+        ("file:///checkout", ""),
+    ],
+)
+def test_a_new_machine_runs_the_same_wheel(
+    dkron: Dkron, server: FakeServer, package: Path, origin: str, prefix: str
+) -> None:
+    (package / "direct_url.json").write_text(f'{{"url": "{origin}"}}')
+    assert dkron("cluster", "join-command", "--untagged=all").out == LINE
+    server.on("POST", "/v1/join-command", JOIN | {"command": {"environment": {}, "arguments": ["service", "install"]}})
+    assert dkron("cluster", "join-command", "--untagged=all").out == f"{prefix}dkron service install\n"
+
+
+@pytest.mark.usefixtures("package")
 def test_an_old_server_gives_its_key_instead_of_a_token(dkron: Dkron, server: FakeServer) -> None:
     server.on("POST", "/v1/join-command", problem(405, "POST is not allowed here"))
     server.on("GET", "/v1/join-command", JOIN)

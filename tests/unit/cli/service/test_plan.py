@@ -76,3 +76,8 @@ def test_deploy_has_real_copies_of_the_units():
     for unit in (ROOT / "dkronpy/cli/service/units").iterdir():
         assert not (ROOT / "deploy/systemd" / unit.name).is_symlink()
         assert SHIPPED[unit.name] == unit.read_text(), "run cp dkronpy/cli/service/units/* deploy/systemd"
+
+
+def test_a_former_server_stops_sending_its_token():
+    client_file = LAYOUT.settings / "client.json"
+    assert ("rm", client_file) in steps(installed({client_file: "{}"}), AGENT_UNIT)
