@@ -14,8 +14,8 @@ from dkronpy.cli.base.output import Column, Detail, Listing, pluralize, state_st
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.members import (
-    ADDRESS_TAG,
     add_rpc_addr_option,
+    can_connect_to,
     connect_to_server,
     describe_limits,
     describe_member_role,
@@ -31,7 +31,7 @@ from dkronpy.client import DEFAULT_URL, NotFound, Refused, Unavailable, Unreacha
 from dkronpy.util.net.hosts import join_host_port
 
 if TYPE_CHECKING:
-    from dkronpy.client import Member, Pause, Silence
+    from dkronpy.client import Pause, Silence
     from dkronpy.cluster.node.local_status import LocalStatus
 
 _ELECTION_WAIT_SECONDS: Final = 10.0
@@ -217,7 +217,7 @@ def list_peers(context: CommandContext, arguments: Namespace) -> None:
         client, member = find_member_by_rpc_address(context, arguments.rpc_addr)
         if not is_server(member):
             raise CommandError(f"--rpc-addr {arguments.rpc_addr} is {member['Name']}, which is not a server")
-        server = connect_to_server(context, client, member)
+        server = connect_to_server(context, client, member) if can_connect_to(context, member) else client
         peers = [{**peer, "id": peer["node"], "voter": "true"} for peer in server.peers()]
         fields = ("node", "id", "address", "state", "voter")  # scripts for Dkron read columns by position
     else:
@@ -250,17 +250,12 @@ def leave_cluster(context: CommandContext, arguments: Namespace) -> None:
     with report_node_impact(context, client, node, permanent=True):
         if member is None:
             client.leave()
-        elif is_server(member) and not _has_private_api(member):
+        elif is_server(member) and can_connect_to(context, member):
             connect_to_server(context, client, member).leave()  # asking the server itself works with every release
         else:
             client.leave(node)
         name = client.url if member is None else node
         context.output.print_result({"left": name}, f"{name} is leaving the cluster.")
-
-
-def _has_private_api(server: Member) -> bool:
-    """Whether the API listens on loopback in a cluster of several machines, as it does by default."""
-    return server["Tags"].get(ADDRESS_TAG, "").startswith("127.") and not server["Addr"].startswith("127.")
 
 
 def pause_scheduling(context: CommandContext, arguments: Namespace) -> None:

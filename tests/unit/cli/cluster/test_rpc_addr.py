@@ -6,6 +6,7 @@ import socket
 
 import pytest
 
+from dkronpy.cli.base import context
 from dkronpy.cli.cluster import members
 from dkronpy.cluster.config import addresses
 from tests.support.outside.fake_api import Answer, FakeServer
@@ -108,3 +109,14 @@ def test_a_server_whose_api_is_on_its_loopback_is_asked_through_the_cluster(dkro
     server.on("POST", "/v1/nodes/s2/leave", {})
     assert dkron("leave", "--node", "s2").code == 0
     assert [request.path for request in server.seen("POST")] == ["/v1/nodes/s2/leave"]
+
+
+@pytest.mark.parametrize("argv", ["leave --node s2", "raft list-peers --rpc-addr 127.0.0.1:7002"])
+def test_with_the_local_token_other_servers_are_asked_through_the_cluster(
+    dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch, argv: str
+) -> None:
+    monkeypatch.setattr(context, "read_client_file", lambda *_: context.LocalServer(server.url, "local"))
+    other = member("s2", rpc_addr="127.0.0.1:7002", http_addr=server.url.removeprefix("http://"))
+    server.on("GET", "/v1/members", [other])
+    server.on("POST", "/v1/nodes/s2/leave", {})
+    assert dkron(*argv.split()).code == 0
