@@ -92,7 +92,7 @@ class ServiceInstaller:
         self._say(
             f"{settings.node_name} is a healthy {'server' if settings.server else 'agent'} of dkron {__version__}."
         )
-        if settings.server and not (machine.active or settings.retry_join or settings.join):
+        if settings.server and not (settings.retry_join or settings.join):
             self._print_next_steps(settings)
 
     def uninstall(self) -> None:
@@ -221,6 +221,9 @@ class ServiceInstaller:
         token = f" Its token is in {self._layout.settings / CLIENT_FILE_NAME}." if settings.tokens else ""
         self._say(f"The dashboard is at {client.url}/ui.{token}")
         if settings.advertise_addr.is_loopback:
+            return
+        if self._machine.active:  # A change or an upgrade must not issue tokens.
+            self._say("To add a machine: dkron cluster join-command")
             return
         try:
             self._say("To add a machine within the next hour, run its line there. It needs the same wheel.")
