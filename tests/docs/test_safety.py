@@ -22,6 +22,8 @@ FORBIDDEN = {
 
 def find_risks(text: str) -> Iterator[str]:
     text = re.sub(r"<!--.*?-->", "", text, flags=re.DOTALL)
+    if found := re.search(r"(pipx (install|run)|uvx|uv tool install) '?dkronpy", text):
+        yield f"name a wheel, since the project is not on PyPI: {found[0]}"
     blocks = [block.text.replace("\\\n", "") for block in read(text) if block.language == "sh" or block.name]
     so_far = ""
     for block in blocks:
@@ -36,8 +38,8 @@ def find_risks(text: str) -> Iterator[str]:
             if "--http-token-file" in line:
                 if "DKRON_ENCRYPT" not in (so_far if line.endswith("&") else text):
                     yield f"tokens need a key: {line}"
-            elif "security.md#a-machine-with-other-users" not in text:
-                yield f"add a key and tokens, or say that the server trusts other users: {line}"
+            elif line != "./dkron agent --server &" or "trusts every user" not in text:  # the README's trial
+                yield f"add a key and tokens: {line}"
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -53,6 +55,7 @@ def test_each_page_is_safe(page: Path) -> None:
         ("dkron agent --server", "add a key and tokens"),
         ("dkron agent --encrypt KEY", "out of flags"),
         ("dkron agent --allow-unencrypted", "protection off"),
+        ("pipx install dkronpy", "name a wheel"),
         ("dkron keygen > key", "umask"),
         ("redis-server --appendonly yes", "loopback"),
         ("export DKRON_API_URL=http://n1:8080", "TLS"),
