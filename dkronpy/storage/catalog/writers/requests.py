@@ -119,6 +119,8 @@ class LeaderRequestWriter(Writer):
             old = self._mirror.kills.get(execution)
             key = self._keys.kill.key(execution)
             record = KillRecord(self._now(), old.value.by if old else by)
+            if old is not None and old.value == record:
+                return
             audit = self._audit(by, AuditAction.ENDED, ObjectKind.RUN, name, run=execution_id(group, attempt, node))
             # A rename only moves the requests that were stored before it.
             guards = [guard_unchanged(self._keys.job(name), self._mirror.jobs.get(name)), guard_unchanged(key, old)]
