@@ -86,7 +86,7 @@ def test_first_load_is_light(large: str, browser: Browser, record_property: Reco
     browser.command("Network.clearBrowserCache", {})
     browser.open("about:blank")
     browser.open(f"{large}/ui/#/")
-    browser.shows("Healthy")
+    browser.find(".health")  # No leader schedules these jobs, so the verdict changes once the first one is overdue.
     entries = "performance.getEntriesByType('navigation').concat(performance.getEntriesByType('resource'))"
     sizes = f"return {entries}.filter((e) => e.name.includes('/ui/')).map((e) => [e.name, e.transferSize])"
     files = browser.script(sizes)
