@@ -18,14 +18,16 @@ from dkronpy.api.base.access import ANONYMOUS
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.planner.state.rename import RenameStage
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.features.standby import model
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
 from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, SyncRequest, SyncResponse, with_counters
+from dkronpy.features.standby.renames import RenameRepeater, refers_to_jobs
 from dkronpy.features.standby.rules import CopyResult
 from dkronpy.features.standby.store import relative_key, replicated_kinds, replicated_records
+from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import AnyKind, OnStandby
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
@@ -38,6 +40,8 @@ from dkronpy.util.plain_text import join_names
 MAX_CONCURRENT_WRITES: Final = 32
 RECORDS_PER_PAGE: Final = 10_000
 """Responses are paged, because a response that takes too long would make the other cluster look dead."""
+MAX_RENAME_WAIT_NS: Final = 5 * SECOND
+"""The wait is short, because neither cluster starts runs during a planned switch."""
 
 _NEWER_KINDS: Final = frozenset({"backfills", "roles", "views", "deletions"})
 """The kinds that release 0.3.0 does not send."""
@@ -55,6 +59,10 @@ _UNSEEN_MESSAGE: Final = (
 _DELETED_MESSAGE: Final = (
     "the other cluster still has {}, which was deleted here: delete it there too, or enter it here again"
 )
+_BUSY_MESSAGE: Final = (
+    "the jobs {} and their dependents are out of date, because a rename waits for a name that is still in use here: "
+    "check that the history works, and that no deleted job still runs"
+)
 _WRITE_CONFLICT: Final = "again"
 """This result replaces a message if the write has collided with another write, and must be repeated."""
 
@@ -65,6 +73,8 @@ class RecordCopier(Writer):
     def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], cipher: SecretCipher) -> None:
         super().__init__(store, mirror, now)
         self._jobs = JobRecordWriter(store, mirror, now)
+        self._renames = RenameRepeater(store, mirror, now, self._jobs)
+        self._busy_since: TimeNs = 0
         self._cipher = cipher
         self.states: dict[str, JobState] = {}
         """The copied job states that remain to be written. They are left to the leader, the only writer of states."""
@@ -90,42 +100,41 @@ class RecordCopier(Writer):
             return None
         # Each write requires the pairing record to be unchanged, so that nothing is overwritten after a takeover.
         fence = guard_unchanged(self._keys.of(PAIRING)(), pairing)
-        if not await self._repeat_renames(fence):
+        busy = await self._renames.repeat(self._to_copy, fence, pairing.value.unseen)
+        if self._mirror.renames_in(RenameStage.REQUESTED, RenameStage.RECORDS):
             return None
+        edited_here = {find_new_name(self._mirror, name) or name for name in pairing.value.unseen}
+        self._queue_renamed_jobs()
         keys_by_problem: dict[str, list[str]] = {}
         for batch in _batches(self._to_copy):
-            problems = await asyncio.gather(*(self._write(key, fence, pairing.value.unseen) for key in batch))
+            problems = await asyncio.gather(*(self._write(key, fence, edited_here, busy) for key in batch))
             if _WRITE_CONFLICT in problems:
                 return None
             for key, problem in zip(batch, problems, strict=True):
                 if problem:
                     keys_by_problem.setdefault(problem, []).append(key)
         unseen = tuple(key.partition("/")[2] for key in keys_by_problem.get(_UNSEEN_MESSAGE, ()))
-        await self._delete_jobs(keep=unseen)
+        await self._delete_jobs(keep={*unseen, *busy})
         self._to_copy = {key: self._to_copy[key] for keys in keys_by_problem.values() for key in keys}
+        if not self._has_waited_for(busy):
+            return None
+        if busy:
+            keys_by_problem[_BUSY_MESSAGE] = sorted(busy)
         if deleted := sorted(self._deleted_only_here()):
             keys_by_problem[_DELETED_MESSAGE] = deleted
-        return CopyResult(tuple(problem.format(join_names(keys)) for problem, keys in keys_by_problem.items()), unseen)
+        missing = tuple(problem.format(join_names(keys)) for problem, keys in keys_by_problem.items())
+        return CopyResult(missing, unseen, is_behind=bool(busy))
 
-    async def _repeat_renames(self, fence: Guard) -> bool:
-        """Have this cluster's leader repeat the other's renames, and return whether the jobs can be written. Copied
-        as a deletion and a new job, a rename would lose the history that this cluster has."""
-        kind = self._keys.rename
-        for key in sorted(key for key in self._to_copy if key.startswith(f"{kind.name}/")):
-            id = key.partition("/")[2]
-            text = self._to_copy[key]
-            if text is not None and id not in self._mirror.renames and (rename := kind.decode(text)).at:
-                if any(earlier.involves(rename.old, rename.new) for earlier in self._mirror.open_renames.values()):
-                    return False
-                stage = RenameStage.REQUESTED if rename.old in self._mirror.jobs else RenameStage.ENDED
-                request = Put(kind(id), encode(replace(rename, stage=stage, at=0)))
-                if await self._apply([fence, Guard(request.key, 0)], [request]):
-                    return False
-            del self._to_copy[key]
-        return all(
-            rename.stage is RenameStage.HISTORY and not self._to_copy.get(f"{self._keys.job.name}/{rename.old}")
-            for rename in self._mirror.open_renames.values()
-        )
+    def _has_waited_for(self, busy: Collection[str]) -> bool:
+        """Return whether the copy may be reported: no name is busy, or a takeover must not wait any longer."""
+        self._busy_since = (self._busy_since or self._now()) if busy else 0
+        return not busy or self._now() - self._busy_since >= MAX_RENAME_WAIT_NS
+
+    def _queue_renamed_jobs(self) -> None:
+        """Queue the deletion of jobs that were deleted so soon after their rename that no response had the new name."""
+        for name in self._mirror.jobs.keys() & (rename.new for rename in self._mirror.past_renames):
+            if (key := relative_key(self._keys, self._keys.job, name)) not in self._peer_keys:
+                self._to_copy[key] = None
 
     def _queue_changes(self, response: SyncResponse) -> bool:
         """Queue the changed records, and return whether all changes are known now."""
@@ -151,7 +160,7 @@ class RecordCopier(Writer):
         self._needs_keys = not (complete or self._needs_keys)
         return complete
 
-    async def _write(self, key: str, fence: Guard, unseen: Collection[str]) -> str:
+    async def _write(self, key: str, fence: Guard, unseen: Collection[str], busy: Collection[str]) -> str:
         """Bring one record up to date. Return "", or else the message template that says why that failed."""
         keys = self._keys
         text = self._to_copy[key]
@@ -166,6 +175,10 @@ class RecordCopier(Writer):
         id = kind.id(name, rest)
         stored = self._mirror.get(kind, id)
         old = None if stored is None else stored.value
+        if kind is keys.rename:
+            return "" if stored else _BUSY_MESSAGE
+        if refers_to_jobs(kind, name, new, busy):
+            return _UNSEEN_MESSAGE if kind is keys.job and name in unseen else _BUSY_MESSAGE
         if kind is keys.state:
             if new is not None or name not in unseen:
                 state = new or JobState()

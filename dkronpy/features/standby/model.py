@@ -3,12 +3,11 @@ copies them so that it can take over. A leader's *cursor* says up to which time 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Mapping
 from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, StandbyResults
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.values.units import TimeNs
@@ -158,9 +157,10 @@ def must_step_down(pairing: Pairing, peer: PairingStatus) -> bool:
     return not pairing.standby and peer.schedules and peer.other == pairing.id and peer.turn > pairing.turn
 
 
-def step_down(pairing: Pairing, peer: PairingStatus, jobs: Iterable[Job], now: TimeNs) -> Pairing:
-    """Return the pairing record with which an active cluster becomes the standby."""
-    unseen = tuple(job.name for job in jobs if job.since > peer.copied)[:MAX_UNSEEN_JOBS]
+def step_down(pairing: Pairing, peer: PairingStatus, changed_at: Mapping[str, TimeNs], now: TimeNs) -> Pairing:
+    """Return the pairing record with which an active cluster becomes the standby. `changed_at` has the time of each
+    job's last edit or rename."""
+    unseen = tuple(name for name, at in changed_at.items() if at > peer.copied)[:MAX_UNSEEN_JOBS]
     return Pairing(
         pairing.id,
         peer.id,

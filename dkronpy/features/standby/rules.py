@@ -43,6 +43,8 @@ class CopyResult(NamedTuple):
 
     missing: tuple[str, ...] = ()
     unseen: tuple[str, ...] = ()
+    is_behind: bool = False
+    """Whether jobs wait for a rename. The copy then keeps its date, so that the peer keeps them after a takeover."""
 
 
 class PeerDowntime:
@@ -93,7 +95,10 @@ def apply_response(pairing: Pairing, response: SyncResponse, copied: CopyResult 
     if not pairing.standby:
         return replace(pairing, trouble="", unplanned=pairing.unplanned and now - pairing.since < MIN_TAKEOVER_ALARM_NS)
     if copied is not None:
-        pairing = replace(pairing, other=peer.id, copied=response.now, decided=response.decided, **copied._asdict())
+        pairing = replace(
+            pairing, other=peer.id, decided=response.decided, missing=copied.missing, unseen=copied.unseen
+        )
+        pairing = pairing if copied.is_behind else replace(pairing, copied=response.now)
         pairing = pairing if response.notified is None else replace(pairing, notified=response.notified)
     if peer.schedules:
         return replace(pairing, trouble="", turn=max(pairing.turn, peer.turn))

@@ -54,8 +54,11 @@ class PairingWriter(Writer):
         """Stand by if the other cluster has taken over."""
         await self.create(standby=False)
         while (pairing := pairing_of(self._mirror)) is not None and model.must_step_down(pairing.value, peer):
-            jobs = (job.value for job in self._mirror.jobs.values())
-            await self.replace(pairing, model.step_down(pairing.value, peer, jobs, self._now()))
+            renamed_at = {rename.new: rename.at for rename in self._mirror.past_renames}
+            changed_at = {
+                name: max(job.value.since, renamed_at.get(name, 0)) for name, job in self._mirror.jobs.items()
+            }
+            await self.replace(pairing, model.step_down(pairing.value, peer, changed_at, self._now()))
 
     async def note_standby_release(self, request: SyncRequest) -> None:
         """Record whether the standby runs release 0.3.0, because its requests reach only one of the servers."""

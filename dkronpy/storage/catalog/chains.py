@@ -27,8 +27,9 @@ def get_job_definition(mirror: Mirror, name: str) -> Job | None:
 
 def descendants(mirror: Mirror, name: str) -> list[str]:
     """Return the job's dependents, their dependents and so on, the nearest first."""
-    # `find_ancestors` follows whatever edges it is given, so it can also search downwards.
-    return find_ancestors(name, lambda job: sorted(mirror.dependents.get(job, ())))
+    # `find_ancestors` follows whatever edges it is given, so it can also search downwards. The job itself is left
+    # out, because a standby that is halfway through copying a reversed chain has a loop.
+    return find_ancestors(name, lambda job: sorted({*mirror.dependents.get(job, ())} - {name}))
 
 
 def find_affected_descendants(mirror: Mirror, change: RecordChange) -> list[str]:

@@ -86,15 +86,22 @@ def test_a_standby_repeats_a_rename_and_keeps_its_own_history(pair: Pair, witnes
     east, west = pair
     east.job("report", "true")
     run = east.ended("report", east.run("report"))
+    east.job("summary", "false")
+    east.ended("summary", east.run("summary"))
+    east.job("mail", "true", schedule="", parent_job="summary")
     west.start()
     until(lambda: standby(west)["copied_at"], 60, "the jobs are copied")
     west.post("/v1/standby/promote")
     with east.stopped():
+        west.change("mail", parent_job="report")
+        assert west.call("DELETE", "/v1/jobs/summary").status == 200
         for old, new in (("report", "draft"), ("draft", "summary")):
             west.post(f"/v1/jobs/{old}/rename", {"name": new})
+        west.job("last", "true")
         west.job("report", "true")
-    until(lambda: names(east) == {"tick", "report", "summary"}, 60, "the renames are copied")
+    until(lambda: names(east) == {"tick", "report", "summary", "mail", "last"}, 60, "the renames are copied")
     east.post("/v1/standby/promote")
+    assert east.get("/v1/jobs/mail")["parent_job"] == "summary"
     assert_soon(lambda: [one["id"] for one in east.executions("summary")] == [run["id"]], 60, "the history has moved")
     assert (east.executions("report"), east.get("/v1/jobs/summary")["success_count"]) == ([], 1)
     stop_jobs(east, west, "tick")

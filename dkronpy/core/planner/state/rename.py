@@ -42,6 +42,8 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When the name changed, or 0 if it has not. Nodes know the runs with ids up to this time by the old name."""
     refusal: str = ""
     """Why the rename has ended without taking place."""
+    is_repetition: bool = False
+    """Whether a standby repeats a rename that the active cluster has allowed."""
 
     def involves(self, *names: str) -> bool:
         return self.old in names or self.new in names

@@ -39,11 +39,12 @@ class RenameWriter(writing.Writer):
             raise writing.JobNotFoundError(rename.old)
         if rename.new in mirror.jobs:
             raise writing.RecordExistsError("name", f"there is a job {rename.new!r} already: choose another name")
-        for name in (rename.old, *mirror.dependents.get(rename.old, ())):
-            if mirror.jobs[name].value.source:
-                raise writing.OwnedByDirectoryError.job(mirror.jobs[name].value)
-        for hooks in self._hooks:
-            hooks.check_edit(mirror, job, rename.job(job))
+        if not rename.is_repetition:
+            for name in (rename.old, *mirror.dependents.get(rename.old, ())):
+                if mirror.jobs[name].value.source:
+                    raise writing.OwnedByDirectoryError.job(mirror.jobs[name].value)
+            for hooks in self._hooks:
+                hooks.check_edit(mirror, job, rename.job(job))
         for name in (rename.old, rename.new):
             self._check_not_renaming(name, RenameStage.RECORDS, RenameStage.HISTORY)
         if rename.new in mirror.states:

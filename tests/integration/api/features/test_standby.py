@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import json
 import time
@@ -21,7 +22,7 @@ from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress
 from dkronpy.core.planner.state.rename import Rename, RenameStage
-from dkronpy.core.values.units import DAY
+from dkronpy.core.values.units import DAY, SECOND
 from dkronpy.features.dashboard.kinds import VIEWS
 from dkronpy.features.standby.copier import RecordCopier
 from dkronpy.features.standby.kinds import DELETIONS
@@ -29,6 +30,7 @@ from dkronpy.features.standby.model import STANDBY_AUTHOR, PairingStatus, SyncRe
 from dkronpy.features.standby.peer_client import PeerClusterClient
 from dkronpy.features.standby.rules import CopyResult, SyncFailure
 from dkronpy.features.standby.store import pairing_of
+from dkronpy.storage.catalog.chains import descendants
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.store.contract import Delete, Put
@@ -58,15 +60,33 @@ class Regions:
         assert isinstance(bulletin, SyncResponse), bulletin
         return bulletin
 
-    async def copy(self, *unseen: str) -> CopyResult:
+    async def try_copy(self, *unseen: str) -> CopyResult | None:
         mine = pairing_of(self.west.mirror)
         assert mine is not None
         mine = msgspec.structs.replace(mine, value=msgspec.structs.replace(mine.value, unseen=unseen))
-        copied = await self.copier.copy(await self.bulletin(), mine)
-        if copied is None:  # something was deleted
-            copied = await self.copier.copy(await self.bulletin(), mine)
+        return await self.copier.copy(await self.bulletin(), mine)
+
+    async def copy(self, *unseen: str) -> CopyResult:
+        copied = await self.try_copy(*unseen) or await self.try_copy(*unseen)  # a deletion takes a second response
         assert copied is not None
         return copied
+
+    async def copy_renames(self, *unseen: str) -> CopyResult:
+        """Copy until there is a result, while the standby's leader works and its time passes."""
+        async with asyncio.timeout(30):
+            while (copied := await self.try_copy(*unseen)) is None:
+                self.west.now = self.west.catalog.now() + SECOND
+        return copied
+
+    async def share(self, *jobs: object) -> None:
+        for one in jobs:
+            await self.send("POST", "/v1/jobs", one)
+        await self.copy()
+
+    async def rename_onto_deleted(self, old: str, new: str) -> None:
+        await self.send("DELETE", f"/v1/jobs/{new}")
+        await self.east.write(Delete(self.east.keys.state(new)))  # as the leader does once the history is purged
+        await self.send("POST", f"/v1/jobs/{old}/rename", {"name": new})
 
 
 @pytest.fixture
@@ -362,3 +382,83 @@ async def test_a_history_that_still_moves_does_not_hold_up_the_copy(regions: Reg
     await regions.send("POST", "/v1/jobs/a/rename", {"name": "b"})
     await regions.copy()
     assert list(west.mirror.jobs) == ["b"]
+
+
+async def test_a_reused_name_holds_up_only_its_own_chain(regions: Regions) -> None:
+    west = regions.west
+    west.cluster.leader_name = None
+    await west.write(Put(west.keys.rename("1"), encode(Rename("x", "y", stage=RenameStage.HISTORY, at=1))))
+    for one in (job("x"), job("child", parent_job="x"), job("other")):
+        await regions.send("POST", "/v1/jobs", one)
+    assert await regions.try_copy() is None, "a planned switch waits a little"
+    assert await regions.copy_renames() == CopyResult((Mentions("x and their dependents"),), is_behind=True)
+    assert list(west.mirror.jobs) == ["other"]
+    await west.write(Put(west.keys.rename("1"), encode(Rename("x", "y", stage=RenameStage.ENDED, at=1))))
+    assert await regions.copy() == CopyResult()
+    assert records(west, "jobs") == records(regions.east, "jobs")
+
+
+async def test_a_rename_waits_until_the_deleted_job_has_left_its_name(regions: Regions) -> None:
+    west = regions.west
+    await regions.share(job("b"), job("a", parent_job="b"))
+    await west.state("a", success_count=7)
+    await regions.send("POST", "/v1/jobs", job("a"))
+    await regions.rename_onto_deleted("a", "b")
+    assert (await regions.copy_renames()).is_behind
+    assert list(west.mirror.jobs) == ["a"]
+    await west.write(Delete(west.keys.state("b")))
+    assert await regions.copy_renames() == CopyResult()
+    assert records(west, "jobs") == records(regions.east, "jobs")
+    assert records(west, "states")["b"].success_count == 7
+
+
+async def test_a_job_with_unseen_changes_does_not_make_way_for_a_rename(regions: Regions) -> None:
+    await regions.share(job("a"), job("b"))
+    before = records(regions.west, "jobs")
+    await regions.rename_onto_deleted("a", "b")
+    assert (await regions.copy_renames("b")).unseen == ("b",)
+    assert records(regions.west, "jobs") == before
+
+
+async def test_unseen_changes_follow_a_rename(regions: Regions) -> None:
+    await regions.share(job("a"))
+    edited = msgspec.structs.replace(records(regions.west, "jobs")["a"], retries=3, since=time.time_ns())
+    await regions.west.write(Put(regions.west.keys.job("a"), encode(edited)))
+    await regions.send("POST", "/v1/jobs/a/rename", {"name": "b"})
+    assert (await regions.copy_renames("a")).unseen == ("b",)
+    assert records(regions.west, "jobs")["b"].retries == 3
+
+
+async def test_a_job_that_is_deleted_right_after_its_rename_leaves_the_standby(regions: Regions) -> None:
+    await regions.share(job("a"))
+    await regions.send("POST", "/v1/jobs/a/rename", {"name": "b"})
+    await regions.send("DELETE", "/v1/jobs/b")
+    await regions.copy_renames()
+    assert records(regions.west, "jobs") == {}
+
+
+async def test_a_rename_is_repeated_although_the_copy_still_belongs_to_a_directory(regions: Regions) -> None:
+    west = regions.west
+    await regions.share(job("a"))
+    await west.write(Put(west.keys.job("a"), encode(msgspec.structs.replace(records(west, "jobs")["a"], source="/d"))))
+    await regions.send("POST", "/v1/jobs/a/rename", {"name": "b"})
+    await regions.copy_renames()
+    assert [rename.new for rename in west.mirror.past_renames] == ["b"]
+
+
+async def test_a_rename_that_missed_the_takeover_is_an_unseen_change(regions: Regions) -> None:
+    east = regions.east
+    await regions.share(job("a"), job("other"))
+    claim = PairingStatus("west", pairing_of(east.mirror).value.id, schedules=True, turn=1, copied=east.catalog.now())
+    await regions.send("POST", "/v1/jobs/a/rename", {"name": "b"})
+    await east.pairings.step_down_if_needed(claim)
+    assert pairing_of(east.mirror).value.unseen == ("b",)
+
+
+async def test_a_reversed_chain_is_copied(regions: Regions) -> None:
+    west = regions.west
+    await regions.share(job("a"), job("b", parent_job="a"))
+    await west.write(Put(west.keys.job("a"), encode(Job("a", parent_job="b"))))
+    assert descendants(west.mirror, "a") == ["b"], "halfway through the copy, the jobs form a loop"
+    await regions.share(job("b"), job("a", parent_job="b"))
+    assert records(west, "jobs") == records(regions.east, "jobs")

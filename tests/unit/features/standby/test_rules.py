@@ -28,11 +28,16 @@ def bulletin(pairing: Pairing, decided: tuple[int, str] = (7, "b")) -> SyncRespo
     return SyncResponse(PairingStatus.of(pairing), pairing.standby and not pairing.pending, decided, NOW)
 
 
+def test_a_copy_that_lacks_jobs_keeps_its_date_but_follows_the_fires() -> None:
+    west = rules.apply_response(WEST, bulletin(EAST), CopyResult(is_behind=True), NOW)
+    assert (west.copied, west.decided) == (WEST.copied, (7, "b"))
+
+
 def test_a_planned_switch_waits_until_the_other_leader_has_stopped() -> None:
     assert not must_step_down(EAST, rules.status_to_send(WEST, NOW))
     claim = rules.status_to_send(ASKED, NOW)
     assert must_step_down(EAST, claim)
-    east = step_down(EAST, claim, [], NOW)
+    east = step_down(EAST, claim, {}, NOW)
     assert rules.should_copy(ASKED, PairingStatus.of(east))
     waiting = rules.apply_response(ASKED, bulletin(east), CopyResult(), NOW)
     assert waiting.standby
@@ -131,7 +136,7 @@ def test_a_cluster_that_is_set_up_again_can_stand_by() -> None:
 
 
 def test_jobs_that_were_written_after_the_last_copy_are_noted() -> None:
-    jobs = [Job("copied", since=WEST.copied), Job("late", since=WEST.copied + 1)]
+    jobs = {"copied": WEST.copied, "late": WEST.copied + 1}
     assert step_down(EAST, PairingStatus.of(WEST), jobs, NOW).unseen == ("late",)
 
 
