@@ -48,7 +48,9 @@ class AlertsFeature(Feature):
         self.report_receivers: Callable[[Settings, Job], Iterable[str]] = lambda _settings, _job: ()
         """Returns the receivers of a job's per-execution reports, which use no channel. `ReportsFeature` sets this."""
         edits = catalog.jobs.list_edits
-        gatherer = FactGatherer(mirror, host.history, host.members, edits, self.silences.acknowledge_path, host.checks)
+        gatherer = FactGatherer(
+            mirror, host.history, host.members, edits, self.silences.acknowledge_path, host.checks, host.closed_ports
+        )
         decrypt = self.channels.decrypt_channel
         self.messenger = Messenger(host.settings, gatherer, mirror.table(CHANNELS), decrypt, host.local_now)
         fetch_faults = partial(fault_rpc.fetch_faults, host.dialer, name, host.rpc_keys)

@@ -353,7 +353,7 @@ class Week(Watched):
             return {name: SimpleNamespace(value=value) for name, value in table.items()}
 
         mirror = SimpleNamespace(jobs=stored(self.store.jobs), states=stored(self.store.states), drains={})
-        facts = current_facts(subject, mirror, (), ActiveSilences({}, self.now))
+        facts = current_facts(subject, mirror, (), ActiveSilences({}, self.now), {})
         subject = facts.subject
         if subject.occasion is NotificationReason.CLOSED:
             return "closed"

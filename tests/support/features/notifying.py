@@ -49,6 +49,7 @@ class World:
         self.history._open = True
         self.edits: dict[str, list[Edit]] = {}
         self.channels: dict[str, Channel] = {}
+        self.closed_ports = {}
         self.now = NOW
         self._gatherer = FactGatherer(
             self.mirror,
@@ -57,6 +58,7 @@ class World:
             edits=lambda job: self.edits_of(job),
             acknowledge_path=lambda job, since, channel: self.take_path(job, since, channel),
             checks=health_checks(),
+            closed_ports=self.closed_ports,
         )
         self.messenger = Messenger(
             lambda: self.settings, self._gatherer, self.mirror.table(CHANNELS), self._channel, lambda: self.now

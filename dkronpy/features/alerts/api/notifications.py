@@ -145,7 +145,7 @@ class NotificationRoutes(ContextResource, tag="notifications"):
                 definition = get_job_definition(self._mirror, subject.name) if subject.outage.concerns_job else None
                 job = SubjectFacts(subject, definition)
             else:
-                job = current_facts(subject, self._mirror, members, self._active.get())
+                job = current_facts(subject, self._mirror, members, self._active.get(), self._services.closed_ports)
             job = job.with_check(self._checks)
             outage = visibility.redact_outage(subject.name, job.subject.outage)
             if outage.cause and visibility.with_hidden_output([subject.name]):

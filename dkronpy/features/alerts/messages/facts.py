@@ -35,6 +35,8 @@ class NodePresence(Enum):
     """The current status of a node whose absence caused an outage."""
 
     AWAY = auto()
+    UNREACHABLE = auto()
+    """The node runs, but closed ports keep runs from it."""
     DRAINED = auto()
     BACK = auto()
     UNKNOWN = auto()

@@ -13,6 +13,7 @@ from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
+from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.core.model.faults import HealthChecks
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
@@ -42,7 +43,11 @@ log = logging.getLogger(__name__)
 
 
 def current_facts(
-    subject: NotificationSubject, mirror: Mirror, members: Iterable[Member], silences: ActiveSilences
+    subject: NotificationSubject,
+    mirror: Mirror,
+    members: Iterable[Member],
+    silences: ActiveSilences,
+    closed_ports: Mapping[str, PortReport],
 ) -> SubjectFacts:
     """Return the subject's current state, with its job, its node's status, and who has acknowledged the failure."""
     if not subject.outage.concerns_job:
@@ -63,6 +68,8 @@ def current_facts(
     if subject.occasion is NotificationReason.TAKEN:
         acknowledged_by = subject.by
     presence = _node_presence(subject.outage.node, job, mirror, members)
+    if (ports := closed_ports.get(subject.outage.node)) and ports.blocks_runs:
+        presence = NodePresence.UNREACHABLE
     return SubjectFacts(subject, job, presence=presence, is_broken_again=relapsed, acknowledged_by=acknowledged_by)
 
 
@@ -145,6 +152,7 @@ class FactGatherer:
     acknowledge_path: Callable[[str, TimeNs, str], Awaitable[str]]
     """Returns the signed URL path that acknowledges a failure, given the job, the outage's start and the channel."""
     checks: HealthChecks
+    closed_ports: Mapping[str, PortReport]
 
     async def gather(
         self, notification: Notification, now: TimeNs, public_url: str, *, separate: bool = False
@@ -154,10 +162,10 @@ class FactGatherer:
         members = self.members()
         silences = ActiveSilences(self.mirror.table(SILENCES), now)
         exclusions = Exclusions({name: stored.value for name, stored in self.mirror.calendars.items()})
-        jobs = [
-            self._with_mirror_data(current_facts(subject, self.mirror, members, silences).with_check(self.checks))
-            for subject in notification.subjects
-        ]
+        current = (
+            current_facts(one, self.mirror, members, silences, self.closed_ports) for one in notification.subjects
+        )
+        jobs = [self._with_mirror_data(facts.with_check(self.checks)) for facts in current]
         order = sorted(range(len(jobs)), key=lambda index: _detail_priority(jobs[index]))
         for index in order if separate else order[:MAX_DETAILED_JOBS]:
             jobs[index] = _with_next_run(replace(jobs[index], has_details=True), exclusions, now)

@@ -106,7 +106,8 @@ def _describe_failure(facts: SubjectFacts) -> Headline:
 def _describe_absence(facts: SubjectFacts) -> str:
     """Return a clause about the absent node that caused the outage, or "" if the outage has another cause."""
     node = facts.outage.node
-    return node and f"{node} {'is drained' if facts.presence is NodePresence.DRAINED else 'was away'}"
+    lasting = {NodePresence.DRAINED: "is drained", NodePresence.UNREACHABLE: "is unreachable"}
+    return node and f"{node} {lasting.get(facts.presence, 'was away')}"
 
 
 def _describe_missed_run(facts: SubjectFacts) -> Headline:

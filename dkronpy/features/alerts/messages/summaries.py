@@ -22,6 +22,7 @@ _MAX_JOBS_IN_TITLE: Final = 3
 _MAX_REASON_CHARS: Final = 150
 _PRESENCE_PHRASES: Final = {
     NodePresence.AWAY: "is away",
+    NodePresence.UNREACHABLE: "is unreachable",
     NodePresence.DRAINED: "is drained",
     NodePresence.BACK: "was away, but is back",
     NodePresence.UNKNOWN: "was away",

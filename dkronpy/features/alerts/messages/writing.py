@@ -126,7 +126,7 @@ def _suppression_notes(facts: MessageFacts) -> Iterator[str]:
     if relapsed := [job.subject.name for job in broken if job.outage.relapse]:
         cause = f"{join_names_with_verb(relapsed, 'has', 'have')} broken again soon after a recovery"
         yield f"{cause}, so the next recovery is only told once it has lasted {spacing}."
-    if any(job.outage.cause or job.presence in (NodePresence.AWAY, NodePresence.DRAINED) for job in broken):
+    if any(job.outage.cause or job.presence not in (NodePresence.BACK, NodePresence.UNKNOWN) for job in broken):
         yield f"Further jobs that fail for the same reason are collected for up to {spacing}, unless they are urgent."
 
 

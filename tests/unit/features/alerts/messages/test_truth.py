@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.core.model.outage import Flapping, NotificationReason, OutageKind
 from dkronpy.core.model.records import Drain
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
@@ -103,6 +104,21 @@ async def test_an_unusual_run_ends_a_failure() -> None:
 
 
 # ---- Nodes and alarms.
+
+
+@pytest.mark.parametrize("alive", [True, False])
+async def test_a_node_behind_closed_ports_is_neither_back_nor_stopped(alive: bool) -> None:
+    world = World()
+    world.job("a")
+    about = [failed(name, problem=OutageKind.MISSED, node="n2") for name in "ab"]
+    world.node("n2", alive=alive)
+    world.closed_ports["n2"] = PortReport("open TCP port 6868", blocks_runs=True)
+    assert await world.title(*about) == "n2 is unreachable: 2 jobs affected"
+    said = await world.text(about[0])
+    assert "names the closed ports" in said
+    assert not re.search("Start n2|is back", said)
+    world.closed_ports["n2"] = PortReport("open UDP port 8946")
+    assert "closed ports" not in await world.text(about[0])
 
 
 async def test_what_has_become_of_a_node() -> None:
