@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 import secrets
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -113,7 +113,7 @@ class LeaderRequestWriter(Writer):
     async def kill(self, execution: ExecutionKey, *, by: str) -> None:
         """Request the end of an execution in flight. A repetition is sent again, in the name of the first."""
         name, group, attempt, node = execution
-        while True:
+        while True:  # `_update` can't do this, because the key changes if a rename comes in between.
             name = find_new_name(self._mirror, name) or name
             execution = (name, group, attempt, node)
             old = self._mirror.kills.get(execution)
@@ -129,13 +129,12 @@ class LeaderRequestWriter(Writer):
 
     async def clear(self, name: str, *, by: str) -> None:
         """Request that a job's history is deleted and its counters reset. Raises JobNotFoundError."""
-        key = self._keys.clear(name)
-        while True:
-            job = self._require_job(name)
-            guards = [guard_unchanged(self._keys.job(name), job), guard_unchanged(key, self._mirror.clears.get(name))]
-            audit = self._audit(by, AuditAction.CLEARED, ObjectKind.JOB, name)
-            if await self._commit(guards, [Put(key, encode(ClearHistoryRecord(self._now(), by))), audit]) is not None:
-                return
+
+        def commit(guards: Sequence[Guard], operations: Sequence[Operation]) -> Awaitable[int | None]:
+            return self._commit([guard_unchanged(self._keys.job(name), self._require_job(name)), *guards], operations)
+
+        audit = self._audit_callback(by, AuditAction.CLEARED, ObjectKind.JOB, name)
+        await self._update(self._keys.clear, name, lambda _: ClearHistoryRecord(self._now(), by), audit, commit)
 
 
 def _date_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
