@@ -31,6 +31,10 @@ def find_risks(text: str) -> Iterator[str]:
         for advice, pattern in FORBIDDEN.items():
             if found := re.search(pattern, block, re.MULTILINE):
                 yield f"{advice}: {found[0]}"
+        before = text.partition(block)[0]
+        is_open_store = re.search(r"consul agent -dev|dynamodb --backend-machine http:", block)
+        if is_open_store and "#trying-a-store-without-a-password" not in before:
+            yield f"give this store its own network: {is_open_store[0]}"
         for line in re.findall(r".*dkron (?:keygen|token create).*>.*", block):
             if "umask 0" not in line and not block.startswith("umask 077"):
                 yield f"write secrets with umask 077: {line}"
@@ -38,7 +42,7 @@ def find_risks(text: str) -> Iterator[str]:
             if "--http-token-file" in line:
                 if "DKRON_ENCRYPT" not in (so_far if line.endswith("&") else text):
                     yield f"tokens need a key: {line}"
-            elif line != "./dkron agent --server &" or "trusts every user" not in text:  # the README's trial
+            elif line != "./dkron agent --server &" or "trusts every user" not in before:  # the README's trial
                 yield f"add a key and tokens: {line}"
 
 
@@ -56,6 +60,7 @@ def test_each_page_is_safe(page: Path) -> None:
         ("dkron agent --encrypt KEY", "out of flags"),
         ("dkron agent --allow-unencrypted", "protection off"),
         ("pipx install dkronpy", "name a wheel"),
+        ("consul agent -dev", "its own network"),
         ("dkron keygen > key", "umask"),
         ("redis-server --appendonly yes", "loopback"),
         ("export DKRON_API_URL=http://n1:8080", "TLS"),
