@@ -12,7 +12,7 @@ from typing import Any, Final
 from aiohttp import ClientError
 
 from dkronpy.cluster.election.raft import InvalidRaftMessageError, Raft
-from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider, RpcChannel, run_channel
+from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider, RpcChannel, primary_key, run_channel
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
 from dkronpy.cluster.rpc.tls import Handler
@@ -82,8 +82,8 @@ class ElectionConnections:
         self._keys = keys
         self._on_change = changed
         self._channels: dict[str, RpcChannel[RaftMessage]] = {}
-        self._tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
-        """The task that maintains each connection, by peer name and address."""
+        self._tasks: dict[tuple[str, str, bytes | None], asyncio.Task[None]] = {}
+        """The task that maintains each connection, by peer name, address and key."""
 
     def send(self, peer: str, message: RaftMessage) -> None:
         """Send a message to a peer. It is lost if there is no connection."""
@@ -95,12 +95,19 @@ class ElectionConnections:
         return list(self._channels)
 
     def set_peers(self, group: asyncio.TaskGroup, addresses: dict[str, str]) -> None:
-        """Stay connected to exactly these peers, given by name and `host:port`."""
-        for gone in self._tasks.keys() - addresses.items():
-            self._tasks.pop(gone).cancel()
-        for peer, address in addresses.items() - self._tasks.keys():
+        """Stay connected to exactly these peers, given by name and `host:port`.
+
+        A new primary key gets new connections while the old ones still work. Otherwise the removal of the old key would
+        close them all, which looks like the leader's death."""
+        for peer, address, key in list(self._tasks):
+            if addresses.get(peer) != address:
+                self._tasks.pop((peer, address, key)).cancel()
+        wanted = {(peer, address, primary_key(self._keys())) for peer, address in addresses.items()}
+        for peer, address, key in wanted - self._tasks.keys():
             connection = run_periodically(partial(self._connect, peer, address), RECONNECT_DELAY_SECONDS)
-            self._tasks[peer, address] = start_critical_task(group, connection, f"the election connection to {peer}")
+            self._tasks[peer, address, key] = start_critical_task(
+                group, connection, f"the election connection to {peer}"
+            )
 
     async def _connect(self, peer: str, address: str) -> None:
         connection = _ENDPOINT.connect(self._dialer, self._name, self._keys, address, peer, CONNECT_TIMEOUT_SECONDS)
@@ -112,11 +119,14 @@ class ElectionConnections:
 
     async def _run_channel(self, peer: str, channel: RpcChannel[RaftMessage]) -> None:
         self._channels[peer] = channel
+        for (name, address, key), task in list(self._tasks.items()):
+            if name == peer and task is not asyncio.current_task():
+                self._tasks.pop((name, address, key)).cancel()
         self._on_change(peer, True)
         try:
             await run_channel(channel, _reject)
         finally:
-            if self._channels.get(peer) is channel:  # the peer may have a connection at another address by now
+            if self._channels.get(peer) is channel:  # the peer may have a newer connection by now
                 del self._channels[peer]
                 self._on_change(peer, False)
 
