@@ -114,8 +114,9 @@ class RecordCopier(Writer):
                 if problem:
                     keys_by_problem.setdefault(problem, []).append(key)
         unseen = tuple(key.partition("/")[2] for key in keys_by_problem.get(_UNSEEN_MESSAGE, ()))
-        await self._delete_jobs(keep={*unseen, *busy})
+        postponed = await self._delete_jobs(keep={*unseen, *busy})
         self._to_copy = {key: self._to_copy[key] for keys in keys_by_problem.values() for key in keys}
+        self._to_copy |= dict.fromkeys(postponed)
         if not self._has_waited_for(busy):
             return None
         if busy:
@@ -263,14 +264,16 @@ class RecordCopier(Writer):
         job = replace(new, since=max(new.since, before + 1))
         return self._put_revisions([job], STANDBY_AUTHOR)
 
-    async def _delete_jobs(self, *, keep: Collection[str]) -> None:
-        """Delete the jobs that the other cluster lacks, dependents first, except `keep` and their ancestors."""
+    async def _delete_jobs(self, *, keep: Collection[str]) -> list[str]:
+        """Delete the jobs that the other cluster lacks, dependents first, except `keep` and their ancestors. Return
+        the keys of those ancestors, which have to be deleted later."""
         prefix = f"{self._keys.job.name}/"
         deleted = (key for key, text in self._to_copy.items() if text is None)
         gone = {key.removeprefix(prefix) for key in deleted if key.startswith(prefix)}.difference(keep)
         while leaves := [name for name in gone if name in self._mirror.jobs and name not in self._mirror.dependents]:
             for name in leaves:
                 await self._jobs.delete(name, by=STANDBY_AUTHOR, take=True)
+        return [prefix + name for name in gone if name in self._mirror.jobs]
 
 
 def _batches(keys: Iterable[str]) -> Iterator[list[str]]:

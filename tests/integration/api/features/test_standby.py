@@ -412,6 +412,17 @@ async def test_a_rename_waits_until_the_deleted_job_has_left_its_name(regions: R
     assert records(west, "states")["b"].success_count == 7
 
 
+async def test_the_deleted_parent_of_a_waiting_job_goes_after_the_rename(regions: Regions) -> None:
+    await regions.share(job("parent"), job("a", parent_job="parent"), job("b"))
+    await regions.send("POST", "/v1/jobs", job("a"))
+    await regions.send("DELETE", "/v1/jobs/parent")
+    await regions.rename_onto_deleted("a", "b")
+    assert (await regions.copy_renames()).is_behind
+    await regions.west.write(Delete(regions.west.keys.state("b")))
+    await regions.copy_renames()
+    assert list(regions.west.mirror.jobs) == ["b"]
+
+
 async def test_a_job_with_unseen_changes_does_not_make_way_for_a_rename(regions: Regions) -> None:
     await regions.share(job("a"), job("b"))
     before = records(regions.west, "jobs")
