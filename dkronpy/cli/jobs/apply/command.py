@@ -9,7 +9,7 @@ from argparse import Namespace
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError, as_usage_error
 from dkronpy.cli.base.output import OutputFormat
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
 from dkronpy.cli.base.terminal import ProgressLine
@@ -83,6 +83,11 @@ def _check_options(arguments: Namespace) -> None:
         raise UsageError("name a FILE or a directory, or - for standard input")
     if arguments.applied_set == "":
         raise UsageError("--set: the name is empty")
+    if arguments.applied_set:
+        from dkronpy.core.values.fields import check_name
+
+        with as_usage_error("--set: "):
+            check_name(arguments.applied_set)
     if arguments.prune and not arguments.applied_set:
         raise UsageError("--prune only removes what the same set has applied before: add --set NAME")
     if (arguments.delete or arguments.force) and not arguments.prune:

@@ -136,3 +136,10 @@ def test_the_schema_accepts_the_examples_in_the_documentation() -> None:
     assert len(examples) >= 20
     for example in examples:
         VALIDATOR.validate({"name": "excerpt", **example} if "executor" in example else example)
+
+
+def test_the_name_of_the_set_is_checked(dkron: Dkron, tmp_path: Path) -> None:
+    (tmp_path / "a.yml").write_text(f"{{{JOB}}}")
+    result = dkron("apply", str(tmp_path), "--check", "--set", "my/jobs")
+    assert result.code == 2
+    assert "--set: " in result.err
