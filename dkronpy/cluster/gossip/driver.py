@@ -24,6 +24,7 @@ from dkronpy.cluster.gossip.serf.serf import Serf
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4, address_family, bind_socket
+from dkronpy.util.tasks import wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -230,9 +231,8 @@ class GossipDriver:
         try:
             for _ in range(_PING_ATTEMPTS):
                 self._send(packet)
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(timeout_seconds / _PING_ATTEMPTS):
-                        return await answered.wait()
+                if await wait_for_event(answered, timeout_seconds / _PING_ATTEMPTS):
+                    return True
             return False
         finally:
             del self._awaited_acks[ping.seq_no]

@@ -174,7 +174,7 @@ class Writer:
 
     def _check_not_renaming(self, name: str, *stages: RenameStage) -> None:
         for rename in self._mirror.renames_in(*stages).values():
-            if name in (rename.old, rename.new):
+            if rename.involves(name):
                 raise NameBusyError(f"a rename from or to {name!r} has not finished")
 
     async def _update(

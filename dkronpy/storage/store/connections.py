@@ -8,13 +8,13 @@ import logging
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from contextlib import suppress
 from enum import Enum
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from dkronpy.storage.store.contract import StoreAccess, StoreError, StoreUnavailableError
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port, split_host_port
+from dkronpy.util.tasks import wait_for_event
 from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError
 
 log = logging.getLogger(__name__)
@@ -88,9 +88,7 @@ class WatchRetry:
             raise StoreUnavailableError("the store is closed") from error
         if time.monotonic() - self._failing_since >= self._timeout_seconds:
             raise StoreUnavailableError(f"a watch could not resume for {self._timeout_seconds:g} s: {error}") from error
-        with suppress(TimeoutError):
-            async with asyncio.timeout(self._backoff.next_delay()):
-                await self._closing.wait()
+        await wait_for_event(self._closing, self._backoff.next_delay())
 
 
 # ---- Failover: all calls share a connection to one endpoint. When it fails, the next endpoint takes over.
@@ -255,8 +253,7 @@ class WriteTurns:
             return
         if not self.is_leader:
             self._renewal_started.clear()
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._renewal_started.wait(), 2 * _LEADER_PAUSE_SECONDS)
+            await wait_for_event(self._renewal_started, 2 * _LEADER_PAUSE_SECONDS)
         elif previous >= SLOW_TRANSACTION_SECONDS:
             await asyncio.sleep(_LEADER_PAUSE_SECONDS)
 

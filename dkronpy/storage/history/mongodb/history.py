@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from ssl import PROTOCOL_TLS_CLIENT, SSLContext
 from typing import Any, Final
 from urllib.parse import parse_qsl
@@ -26,6 +25,7 @@ from dkronpy.storage.history.server import (
     pending_migrations,
 )
 from dkronpy.util.files.text import FileVersion, file_version
+from dkronpy.util.tasks import wait_for_event
 
 # ---- The client of a MongoDB server. It manages its connections itself.
 
@@ -120,9 +120,7 @@ class _Heartbeats(monitoring.ServerHeartbeatListener):
 
     async def finish(self) -> None:
         """Wait until no heartbeat is under way, but no longer than the connect timeout."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
-                await self._idle.wait()
+        await wait_for_event(self._idle, CONNECT_TIMEOUT_SECONDS)
 
 
 # ---- The history in MongoDB.
