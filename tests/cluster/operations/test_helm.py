@@ -77,13 +77,20 @@ class Operator:
             client.remove_node(pod)
         self.kubectl(f"delete pvc data-{pod}")
 
-    def client(self, name: str = "dkron") -> Client:
+    def client(self, name: str = "dkron", pod: str = "") -> Client:
         token = self.pods.secret(name)["tokens"].split()[1]
-        return Client(f"http://{self.pods.address(f'{name}-server-0')}:8080", token=token)
+        return Client(f"http://{self.pods.address(pod or f'{name}-server-0')}:8080", token=token)
 
     def check(self, nodes: set[str], *, name: str = "dkron", create: bool = False) -> None:
         """Check that the job `hello` still exists after the rollout, and runs on exactly these nodes."""
         self.roll_out()
+        # A new server gets runs once the leader knows that it shares the store, which may be after it is ready.
+        servers = nodes - {MACHINE}
+        for server in servers:
+            with self.client(name, server) as client:
+                until(
+                    lambda c=client: servers <= {peer["node"] for peer in c.peers()}, 90, f"{server} knows the voters"
+                )
         with self.client(name) as client:
             run_everywhere(client, nodes, create=create)
 
