@@ -29,13 +29,15 @@ def lacks_a_server(fleet: Fleet, sees: Sees) -> None:
 
 
 def old_disk(fleet: Fleet, sees: Sees) -> None:
-    s3 = fleet.machines[2]
-    s3.save_copy()
+    """Only a leader that stays remembers what the disk has lost. A new one would simply bring it up to date."""
+    _, s2, s3 = fleet.machines
+    follower = s2 if fleet.cluster.etcd_leader() is s3 else s3
+    follower.save_copy()
     fleet.settle()
-    s3.copy_back()
+    follower.copy_back()
     fleet.witnessed = True
-    s3.boot()
-    sees(s3.logged_since_start)
+    follower.boot()
+    sees(follower.logged_since_start)
 
 
 def damaged_history(fleet: Fleet, sees: Sees) -> None:
