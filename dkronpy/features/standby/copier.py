@@ -60,8 +60,8 @@ _DELETED_MESSAGE: Final = (
     "the other cluster still has {}, which was deleted here: delete it there too, or enter it here again"
 )
 _BUSY_MESSAGE: Final = (
-    "the jobs {} and their dependents are out of date, because a rename waits for a name that is still in use here: "
-    "check that the history works, and that no deleted job still runs"
+    "the jobs {} and their dependents are out of date, because a rename needs a name that is still in use here: "
+    "check that the history works, and that no deleted job is still running"
 )
 _WRITE_CONFLICT: Final = "again"
 """This result replaces a message if the write has collided with another write, and must be repeated."""

@@ -44,7 +44,8 @@ class CopyResult(NamedTuple):
     missing: tuple[str, ...] = ()
     unseen: tuple[str, ...] = ()
     is_behind: bool = False
-    """Whether jobs wait for a rename. The copy then keeps its date, so that the peer keeps them after a takeover."""
+    """Whether some jobs are waiting for a rename. `Pairing.copied` then does not advance, so that after a takeover
+    the other cluster knows that these jobs were never copied, and keeps them."""
 
 
 class PeerDowntime:

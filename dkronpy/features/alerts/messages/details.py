@@ -256,7 +256,7 @@ def node_advice(node: str, presence: NodePresence) -> str:
     """Return what to do about a node whose absence caused an outage."""
     return {
         NodePresence.AWAY: f"Start {node} again.",
-        NodePresence.UNREACHABLE: f'{node} runs, but is unreachable. "dkron status" names the closed ports.',
+        NodePresence.UNREACHABLE: f'{node} is up, but unreachable. "dkron status" names the closed ports.',
         NodePresence.DRAINED: f'To let {node} take runs again, enter "dkron node undrain {node}".',
         NodePresence.BACK: f"{node} is back.",
         NodePresence.UNKNOWN: f"Check that {node} can take runs.",

@@ -36,7 +36,7 @@ class NodePresence(Enum):
 
     AWAY = auto()
     UNREACHABLE = auto()
-    """The node runs, but closed ports keep runs from it."""
+    """The node is running, but gets no runs because its ports are closed."""
     DRAINED = auto()
     BACK = auto()
     UNKNOWN = auto()
