@@ -15,7 +15,7 @@ from pydantic import Field
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, List, LongText, Text
+from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, List, LongText, Text, TextMap
 from dkronpy.core.values.units import TimeNs
 
 # ---- The record of a migration.
@@ -40,6 +40,10 @@ class CronKind(StrEnum):
     BUSYBOX = "busybox"
 
 
+Fingerprint = dict[str, str]
+"""A checksum of each part of a job's definition in its old scheduler."""
+
+
 class Counterpart(Document, frozen=True, gc=False, omit_defaults=True):
     """Identifies a migrated job in its old scheduler."""
 
@@ -55,6 +59,9 @@ class Counterpart(Document, frozen=True, gc=False, omit_defaults=True):
     """The schedule in the old scheduler's syntax."""
     nodes: Annotated[List[Text], Field(max_length=MAX_MAP_ENTRIES)] = ()
     """The nodes on whose machines the old scheduler runs. If empty, the job's tags select the nodes."""
+    definition: TextMap = {}
+    """Checksums of the parts of the old job's definition, as the import has read it. The cluster adds those that are
+    missing when it first sees the old job."""
 
     @property
     def is_per_machine(self) -> bool:
@@ -152,6 +159,8 @@ class MigratingJob(msgspec.Struct, frozen=True):
     job: Job
     counterpart: Counterpart
     since: TimeNs
+    dependents: tuple[MigratingJob, ...] = ()
+    """The jobs that run after it here, if its old scheduler has dependent jobs."""
 
     def observation(self, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timezone: str = "") -> Observation:
         """Return the requested part of the runs, given that the old scheduler's records cover (since, until]."""

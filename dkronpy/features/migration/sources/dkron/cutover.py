@@ -22,6 +22,7 @@ from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.importer.dump import CUTOVER_METADATA_KEY, DkronDialect, Json, detect_dialect
 from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob
 from dkronpy.features.migration.sources.dkron.api import OldClusterClient
+from dkronpy.features.migration.sources.dkron.definitions import with_dependents
 from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job
 from dkronpy.features.migration.sources.dkron.runs import PastRuns, read_time_field
 from dkronpy.features.migration.sources.dkron.schedules import translate_schedule
@@ -222,20 +223,12 @@ class DkronCutover:
 
     def _forbids_overlap(self, job: Job, old_job: Json) -> bool:
         """Whether the cutover must wait for old runs, because the job or one of its dependents forbids overlap."""
-        policies = (each.get("concurrency") for each in self._with_dependents(old_job))
+        policies = (each.get("concurrency") for each in with_dependents(old_job, self._jobs))
         return not job.may_overlap or any(policy not in (None, "", Concurrency.ALLOW) for policy in policies)
-
-    def _with_dependents(self, old_job: Json) -> list[Json]:
-        """Return a job and its direct and indirect dependents, parents first."""
-        jobs = [old_job]
-        for job in jobs:  # the list grows during the loop
-            after = (self._jobs.get(name) for name in job.get("dependent_jobs") or ())
-            jobs += [dependent for dependent in after if dependent is not None and dependent not in jobs]
-        return jobs
 
     def _runs_with_dependents(self, old_job: Json, past: PastRuns) -> Iterator[tuple[str, PastRuns]]:
         yield old_job["name"], past
-        for dependent in self._with_dependents(old_job)[1:]:
+        for dependent in with_dependents(old_job, self._jobs)[1:]:
             yield dependent["name"], self._cluster.read_runs(dependent, time_ns() - _STORE_LAG_NS)
 
     def _find_running_job(self, old_job: Json, past: PastRuns, now: TimeNs) -> str:
