@@ -6415,7 +6415,8 @@ components:
                   items: {type: string}
               nullable: true
               required: [after, to]
-          required: [to, 'on', every, after, level, escalate]
+            output: {type: boolean}
+          required: [to, 'on', every, after, level, escalate, output]
         grace: {type: string}
         expected: {type: string}
         parameters:
@@ -6522,6 +6523,8 @@ components:
           default: normal
           description: '`urgent` may wake users: neither quiet hours nor rate limits hold its messages back.'
         escalate: {$ref: '#/components/schemas/EscalationFields'}
+        output: {type: boolean, nullable: true, description: 'Whether the recipients that are reached by mail get the output of every run
+            that prints something, as with cron.'}
       nullable: true
       description: Who is notified about the job, and of which events.
     EscalationFields:

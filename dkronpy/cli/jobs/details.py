@@ -172,6 +172,7 @@ def _describe_notifications(notify: dict[str, Any]) -> Iterator[Detail]:
     channels = "matching or default channels" if notify["to"] is None else ", ".join(notify["to"]) or "nobody"
     reminder = f", again after {notify['every']}" if notify["every"] != "0s" else ""
     yield Detail("Notifies", f"{channels}: {', '.join(notify['on'])}{reminder}")
+    yield Detail("Mails output", "of every run that prints something" if notify.get("output") else "")
     if (after := notify.get("after", "")) not in ("", "1"):
         yield Detail("Tells after", f"{after} failures in a row" if after.isdecimal() else f"it is broken for {after}")
     yield Detail("Level", "urgent: quiet times and limits don't apply" if notify.get("level") == "urgent" else "")

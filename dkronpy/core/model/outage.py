@@ -93,6 +93,9 @@ class NotifySettings(Document, frozen=True, gc=False, omit_defaults=True):
     """`urgent` may wake users: neither quiet hours nor rate limits hold its messages back."""
     escalate: Escalation | None = None
     """Who is notified next if nobody acknowledges a failure."""
+    output: bool = False
+    """Whether the recipients that are reached by mail get the output of every run that prints something, as with
+    cron."""
 
     @property
     def min_failures(self) -> int:

@@ -20,7 +20,10 @@ from dkronpy.features.alerts.api.untagged import UntaggedRoutes
 from dkronpy.features.alerts.kinds import ALERT_RECORD_KINDS, CHANNELS
 from dkronpy.features.alerts.messages.gathering import FactGatherer
 from dkronpy.features.alerts.messages.messenger import Messenger
+from dkronpy.features.alerts.messages.output_mail import OutputMailer
 from dkronpy.features.alerts.metrics import AlertGauges
+from dkronpy.features.alerts.model.notification import Notification
+from dkronpy.features.alerts.state.outbox import DeliveryResult
 from dkronpy.features.alerts.store.alarms import AlarmWriter
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.features.alerts.store.silences import SilenceWriter
@@ -53,15 +56,21 @@ class AlertsFeature(Feature):
         )
         decrypt = self.channels.decrypt_channel
         self.messenger = Messenger(host.settings, gatherer, mirror.table(CHANNELS), decrypt, host.local_now)
+        self.output_mailer = OutputMailer(host.settings, mirror, decrypt, host.local_now)
         fetch_faults = partial(fault_rpc.fetch_faults, host.dialer, name, host.rpc_keys)
         poller = HealthPoller(name, host.nodes, host.all_faults, fetch_faults)
         self._watchdog = Watchdog(host, poller, self.alarms, self.messenger.try_send)
         host.metrics.registry.register(AlertGauges(host.is_leader, mirror, host.nodes, host.local_now))
 
         self.api_hooks = [AlertHooks(mirror, self.active_silences)]
-        self.term_tasks = [partial(AlertTask, self.messenger.try_send)]
+        self.term_tasks = [partial(AlertTask, self._send_news)]
         self.checks = [*cluster_checks(host), *self._watchdog.checks()]
         self.tasks = [self._watchdog.run]
+
+    async def _send_news(self, id: str, notification: Notification) -> DeliveryResult:
+        """Send what the receiver of a notification doesn't know yet from the mails with jobs' output."""
+        news = await self.output_mailer.without_mailed_failures(notification)
+        return DeliveryResult(id, self._host.local_now()) if news is None else await self.messenger.try_send(id, news)
 
     def routes(self, context: ApiContext) -> Iterable[Resource]:
         yield ChannelRoutes(context, self.channels, self.messenger)

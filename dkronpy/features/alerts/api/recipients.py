@@ -27,13 +27,12 @@ from dkronpy.features.alerts.api.channels import channel_fault
 from dkronpy.features.alerts.api.scope import AlertScope
 from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.alerts.messages.http import DeliveryError
-from dkronpy.features.alerts.messages.owners import build_owner_channel
+from dkronpy.features.alerts.messages.owners import open_channel
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.state import recipients as routing
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.job_names import find_job
-from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 
 _ROUTING_FIELDS: Final = ("notify", "tags", "metadata", "concurrency_groups", "owner", "owner_email")
 """The fields that decide who is notified about a job, besides its name."""
@@ -137,7 +136,7 @@ class RecipientRoutes(ContextResource, tag="notifications"):
 
     def _describe(self, job: Job, known: _VisibleChannels) -> RecipientsSchema:
         channels = known.channels
-        names = routing.job_recipients(job, channels) if job.notify.on else []
+        names = routing.job_recipients(job, channels) if job.notify.on or job.notify.output else []
         notified = [self._describe_owner(job) if name == OWNER_CHANNEL else known.recipients[name] for name in names]
         reports = list(self._reports(self._settings(), job))
         summary = _summarize(job, channels, notified, reports)
@@ -146,8 +145,8 @@ class RecipientRoutes(ContextResource, tag="notifications"):
     def _describe_owner(self, job: Job) -> RecipientSchema:
         channels = self._mirror.table(CHANNELS)
         try:
-            build_owner_channel(job.owner_email, channels, self._writer.decrypt_channel, self._settings())
-        except (DeliveryError, UnusableRecordError) as error:
+            open_channel((OWNER_CHANNEL, job.owner_email), channels, self._writer.decrypt_channel, self._settings())
+        except DeliveryError as error:
             return RecipientSchema(OWNER_CHANNEL, "mail", job.owner_email, fault=str(error))
         return RecipientSchema(OWNER_CHANNEL, "mail", job.owner_email, fault="")
 
@@ -164,7 +163,7 @@ def _summarize(job: Job, channels: Mapping[str, Channel], receivers: list[Recipi
     """Say in one line who is notified, and of which events."""
     notified = [receiver.channel for receiver in receivers]
     parts: list[str] = []
-    if notified:
+    if notified and job.notify.on:
         events = _EVENT_WORDS | {NotifyEvent.FAILURE: _describe_threshold(job.notify)}
         urgently = " urgently" if job.notify.level is Urgency.URGENT else ""
         when = join_with_and([words for event, words in events.items() if event in job.notify.on])
@@ -176,6 +175,10 @@ def _summarize(job: Job, channels: Mapping[str, Channel], receivers: list[Recipi
             for escalation in sorted(dict.fromkeys(filter(None, escalations)), key=lambda one: one.after)
             if (others := routing.resolve_channels(job, escalation.to, channels))
         )
+    if notified and job.notify.output:
+        mailed = [receiver.channel for receiver in receivers if receiver.type == "mail"]
+        nobody = "nobody gets its output, because that only goes by mail"
+        parts.append(f"{_list_receivers(mailed)}, when it prints something" if mailed else nobody)
     if notified:
         parts += _describe_fallbacks(job, channels, [receiver.channel for receiver in receivers if receiver.fault])
     if reports:
@@ -208,7 +211,7 @@ def _list_receivers(channels: Sequence[str]) -> str:
 
 def _explain_no_recipients(job: Job, channels: Mapping[str, Channel]) -> Iterator[str]:
     names = job.notify.to
-    if not job.notify.on:
+    if not (job.notify.on or job.notify.output):
         yield "the job has no events to report"
     elif names is None:
         yield "no channel is a default or has a rule for this job" if channels else "there is no channel"

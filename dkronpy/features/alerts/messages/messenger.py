@@ -10,11 +10,10 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.messages.gathering import FactGatherer
 from dkronpy.features.alerts.messages.http import DeliveryError, PermanentDeliveryError, ReceiverStatusError
-from dkronpy.features.alerts.messages.owners import build_owner_channel
+from dkronpy.features.alerts.messages.owners import open_channel
 from dkronpy.features.alerts.messages.transports import OutgoingMessage, transport_class
 from dkronpy.features.alerts.messages.writing import write_message
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
@@ -22,7 +21,6 @@ from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.state.outbox import DeliveryResult
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 
 log = logging.getLogger(__name__)
 
@@ -72,13 +70,8 @@ class Messenger:
         receivers can recognise a repetition. Raises DeliveryError."""
         settings = self._settings()
         now = self._now()
-        try:
-            if notification.channel == OWNER_CHANNEL:
-                channel = build_owner_channel(notification.address, self._channels, self._decrypt_channel, settings)
-            else:
-                channel = self._decrypt_channel(notification.channel)
-        except UnusableRecordError as error:
-            raise DeliveryError(str(error)) from None
+        receiver = notification.channel, notification.address
+        channel = open_channel(receiver, self._channels, self._decrypt_channel, settings)
         facts = await self._gatherer.gather(notification, now, settings.public_url, separate=channel.keeps_incidents)
         transport = self._transports[channel.kind]
         try:

@@ -8,10 +8,13 @@ from collections.abc import Callable, Mapping
 from msgspec.structs import replace
 
 from dkronpy.cluster.config import Settings
+from dkronpy.core.model.alert_state import RecipientKey
+from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.mail import parse_addresses
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, Mail
 from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 
 
 def find_mail_server_channel(channels: Mapping[str, Versioned[ChannelRecord]], settings: Settings) -> str:
@@ -25,17 +28,22 @@ def find_mail_server_channel(channels: Mapping[str, Versioned[ChannelRecord]], s
     return min(candidates)[1] if candidates and not settings.mail_host else ""
 
 
-def build_owner_channel(
-    owner_email: str,
+def open_channel(
+    receiver: RecipientKey,
     channels: Mapping[str, Versioned[ChannelRecord]],
     decrypt_channel: Callable[[str], Channel],
     settings: Settings,
 ) -> Channel:
-    """Return a temporary channel that mails the owner of a job. Raises DeliveryError, and any error of
-    `decrypt_channel`, which returns a stored channel with its secrets."""
-    name = find_mail_server_channel(channels, settings)
-    if not (name or settings.mail_host):
+    """Return a receiver's channel with its secrets. The owner of a job gets a temporary one. Raises DeliveryError."""
+    name, owner_email = receiver
+    try:
+        if name != OWNER_CHANNEL:
+            return decrypt_channel(name)
+        server_channel = find_mail_server_channel(channels, settings)
+        mail = decrypt_channel(server_channel).mail if server_channel else None
+    except UnusableRecordError as error:
+        raise DeliveryError(str(error)) from None
+    if not (server_channel or settings.mail_host):
         fix = "owners use that of a mail channel, so create one: dkron channel set NAME --mail ADDRESS --host HOST"
         raise DeliveryError(f"there is no mail server: {fix}")
-    mail = decrypt_channel(name).mail if name else None
     return Channel(mail=replace(mail or Mail(()), to=tuple(parse_addresses(owner_email))))

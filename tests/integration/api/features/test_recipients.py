@@ -56,6 +56,16 @@ async def test_the_job_its_rules_or_the_default_choose(api: TestClient) -> None:
     await problem(await api.get("/v1/recipients?" + "&".join(f"job=j{n}" for n in range(201))), 400, "job")
 
 
+async def test_the_description_says_who_gets_the_output(api: TestClient) -> None:
+    await channel(api, "ops")
+    async with api.put("/v1/channels/hook", json={"webhook": {"url": "http://127.0.0.1:1/"}}) as response:
+        assert response.status == 201
+    await create(api, "a", notify={"to": ["ops", "hook"], "on": [], "output": True})
+    assert (await told(api, "a"))["description"] == "ops, when it prints something"
+    await create(api, "b", notify={"to": ["hook"], "on": ["failure"], "output": True})
+    assert (await told(api, "b"))["description"].startswith("hook, when it fails; nobody gets its output")
+
+
 async def test_thresholds_levels_and_escalations(api: TestClient) -> None:
     await channel(api, "boss")
     await channel(api, "ops", default=True)

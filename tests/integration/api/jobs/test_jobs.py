@@ -87,6 +87,7 @@ async def test_create_a_job_with_curl(api: TestClient) -> None:
             "after": "",
             "level": "normal",
             "escalate": None,
+            "output": False,
         },
         "grace": "1m",
         "expected": "0s",

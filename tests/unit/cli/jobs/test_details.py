@@ -75,6 +75,7 @@ OTHER_VALUES = {
     "notify.every": "7m",
     "notify.after": "3",
     "notify.level": "urgent",
+    "notify.output": True,
     "notify.escalate": {"after": "7m", "to": ["boss"]},
     "grace": "7m",
     "expected": "7m",

@@ -89,7 +89,7 @@ export const BLANK = Object.freeze({
   name: '', displayname: '', owner: '', owner_email: '', notes: '', schedule: '0 3 * * *', timezone: '', tags: {}, metadata: {}, disabled: false,
   shadow: false, ephemeral: false, executor: 'shell', executor_config: { command: '', shell: 'true' }, concurrency: 'allow', concurrency_groups: [],
   retries: 0, catchup: { window: '1m', policy: 'all' }, retry: { initial: '1s', on: 'same' }, calendars: [], blackouts: [], schedules: [], parameters: [], priority: 0, queue_limit: 100,
-  notify: { to: null, on: ['failure', 'recovery'], every: '1d', after: '', level: 'normal', escalate: null }, grace: '1m', expected: '0s',
+  notify: { to: null, on: ['failure', 'recovery'], every: '1d', after: '', level: 'normal', escalate: null, output: false }, grace: '1m', expected: '0s',
 });
 
 export function valueAt(draft, path) {

@@ -17,6 +17,7 @@ const FIELDS = {
   },
   after: { label: 'First message after', kind: 'text', placeholder: 'the first failure', help: 'Failures in a row, such as 3, or a time, such as 20m.' },
   every: { label: 'Remind every', kind: 'text', placeholder: '1d', help: 'While it keeps failing. 0s: never.' },
+  output: { label: 'Mail whatever a run prints, as cron does', kind: 'flag' },
 };
 
 /** The draft's `notify` as an object. A list of channels, or a channel alone, is short for one. */

@@ -47,9 +47,10 @@ const WORDS = {
   priority: (level) => `priority ${level}`,
   retries: (number) => (Number(number) === 1 ? '1 retry' : `${number} retries`),
   'catchup.window': (length) => `up to ${length} late`,
-  notify: ({ to = null, level, after, escalate }) => [
+  notify: ({ to = null, level, after, escalate, output }) => [
     to && `notifies ${to.length ? names(to) : 'nobody'}`, level === 'urgent' && level,
     after && `after ${after}${Number(after) ? ` failure${Number(after) > 1 ? 's' : ''}` : ''}`, escalate && `escalates to ${names(escalate.to)}`,
+    output && 'mails its output',
   ].filter(Boolean).join(' · '),
   grace: (length) => `may start ${length} late`,
   expected: (length) => `takes up to ${length}`,
