@@ -6775,6 +6775,10 @@ components:
         kill_grace: {type: string, x-type: duration, default: 10s, description: The time between TERM and KILL.}
         mem_limit: {type: string, x-type: size, description: The most memory that all its processes may use together. A run that exceeds
             it is killed.}
+        cpu_limit: {type: string, x-type: number, description: 'How many processors it may keep busy, such as 0.5.'}
+        max_processes: {type: string, x-type: integer, description: The most processes and threads that it may have at once.}
+        nice: {type: string, x-type: integer, description: 'Its priority, from -20 (highest) to 19 (lowest).'}
+        ulimits: {type: string, x-type: map, description: 'Limits of each process, with the names and units of prlimit, such as nofile=1024:4096,core=unlimited.'}
         exit_codes:
           type: string
           x-type: text

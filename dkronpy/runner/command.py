@@ -55,6 +55,20 @@ def find_program(program: str, env: dict[str, str]) -> str:
     raise NotStartedError(f"command not found: {_quote(program)} is in no directory of PATH; {hint}", 127)
 
 
+def change_user(uid: int, gid: int, groups: list[int]) -> None:
+    """Make a job's process run as this user. Raises OSError."""
+    os.fchown(1, uid, gid)  # lets the process open /dev/stdout
+    # The user changes last, because the new user may lack the right to change groups.
+    os.setgroups(groups)
+    os.setgid(gid)
+    os.setuid(uid)
+
+
+def print_note(text: object) -> None:
+    """Write a line to the output of a job's process that has not executed its command yet."""
+    os.write(1, f"dkron: {text}\n".encode(errors="replace"))
+
+
 def explain_start_error(error: Exception, program: str) -> NotStartedError:
     """Convert an error from starting `program` into a message that the job's author can act on."""
     if not isinstance(error, OSError):
@@ -100,12 +114,7 @@ def _exec_command() -> None:
         change_directory(cwd, preferred, env)
         path = find_program(argv[0], env)
         if account:
-            uid, gid, groups = account
-            os.fchown(1, uid, gid)  # lets the process open /dev/stdout
-            # The user changes last, because the new user may lack the right to change groups.
-            os.setgroups(groups)
-            os.setgid(gid)
-            os.setuid(uid)
+            change_user(*account)
         for signum in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them
             signal.signal(signum, signal.SIG_DFL)
         os.execve(path, argv, env)
@@ -117,5 +126,5 @@ if __name__ == "__main__":
     try:
         _exec_command()
     except NotStartedError as failure:
-        os.write(1, f"dkron: {failure}\n".encode(errors="replace"))
+        print_note(failure)
         sys.exit(failure.exit_code or 126)

@@ -78,8 +78,8 @@ class RunnerStart(msgspec.Struct, frozen=True, tag="start", array_like=True):
     call: int
     orders: list[Dispatch]
     knows_scripts: bool = False
-    """Whether the agent checks `script` and `env_file` against the node's limits. Up to 0.3.0 it doesn't, and yet it
-    starts a newer runner if the package was replaced under it."""
+    """Whether the agent checks options such as `script` and `nice` against the node's limits. Up to 0.3.0 it doesn't,
+    and yet it starts a newer runner if the package was replaced under it."""
 
 
 class RunnerKill(msgspec.Struct, frozen=True, tag="kill", array_like=True):

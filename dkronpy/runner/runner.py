@@ -15,6 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStatus
+from dkronpy.core.options.process_limits import LIMIT_OPTIONS
 from dkronpy.runner import protocol
 from dkronpy.runner.crash_report import describe_exception, record_cause
 from dkronpy.runner.executions import ExecutionManager
@@ -139,8 +140,8 @@ class Runner:
     async def _start(self, agent: MessageSocket, message: RunnerStart) -> None:
         for dispatch in message.orders:
             if not message.knows_scripts and dispatch.executor == "shell":
-                dispatch.config.pop("script", None)
-                dispatch.config.pop("env_file", None)
+                for option in ("script", "env_file", *LIMIT_OPTIONS):
+                    dispatch.config.pop(option, None)
         if self._shutting_down:
             rejected = [(dispatch.key, protocol.SHUTTING_DOWN_REASON) for dispatch in message.orders]
         else:

@@ -10,8 +10,9 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Mapping, Set
+from collections.abc import Callable, Mapping, Set
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -20,6 +21,7 @@ import msgspec
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.options.executors import HostedConfig
+from dkronpy.core.options.process_limits import ProcessLimits
 from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig
 from dkronpy.core.values.times import format_epoch_seconds
 from dkronpy.runner import command
@@ -35,6 +37,7 @@ from dkronpy.runner.system import process
 from dkronpy.runner.system.env_file import read_env_file
 from dkronpy.runner.system.libc import create_memory_file
 from dkronpy.runner.system.mounts import Mounts, touches_drive
+from dkronpy.runner.system.priority import apply_limits
 from dkronpy.runner.system.process import SpawnedChild, UnixAccount
 from dkronpy.runner.system.users import JobUser, look_up_user, needs_user_lookup
 
@@ -141,7 +144,10 @@ class Launcher:
                 preferred = variables.get("PWD", "")
             env["PWD"] = cwd
         env[process.MARK_VARIABLE] = mark
-        start = _SpawnRequest(build_argv(config, dispatch), env, cwd, preferred, config.payload, login.account)
+        for field, problem in config.limits.mistakes:
+            output.add_note(f"{field} is ignored: {problem}")
+        limit = partial(_limit_process, config.limits) if config.limits.first_option else None
+        start = _SpawnRequest(build_argv(config, dispatch), env, cwd, preferred, config.payload, login.account, limit)
         try:
             return self._spawn(start, config, may_hang=_may_hang(start, drives))
         except NotStartedError as error:
@@ -201,6 +207,13 @@ class _SpawnRequest(NamedTuple):
     """A working directory that replaces `cwd` if it exists."""
     payload: bytes | None
     account: UnixAccount | None
+    limit: Callable[[], None] | None = None
+    """What the process calls before it changes its user. The script doesn't get it."""
+
+
+def _limit_process(limits: ProcessLimits) -> None:
+    for problem in apply_limits(limits):
+        command.print_note(problem)
 
 
 def _open_input(payload: bytes | None) -> int:
@@ -222,7 +235,7 @@ def _spawn_directly(start: _SpawnRequest) -> SpawnedChild:
     try:
         command.change_directory(start.cwd, start.preferred, start.env)  # the new process inherits this directory
         path = command.find_program(start.argv[0], start.env)
-        return process.spawn(path, start.argv, start.env, stdin, start.account)
+        return process.spawn(path, start.argv, start.env, stdin, start.account, start.limit)
     except (OSError, ValueError, subprocess.SubprocessError) as error:
         raise command.explain_start_error(error, start.argv[0]) from error
     finally:
@@ -247,7 +260,9 @@ def _spawn_as_user(start: _SpawnRequest) -> SpawnedChild:
     try:
         with open(create_memory_file("reason"), "rb") as reason:
             try:
-                return process.spawn(start.argv[0], start.argv, start.env, stdin, start.account, become_command)
+                return process.spawn(
+                    start.argv[0], start.argv, start.env, stdin, start.account, start.limit, become_command
+                )
             except subprocess.SubprocessError as error:
                 if written := reason.read():
                     raise NotStartedError(*marshal.loads(written)) from error
@@ -262,9 +277,9 @@ def _spawn_via_script(start: _SpawnRequest, base: Mapping[str, str], account: Un
     """Start the command through the script in `command.py`, as `account`. The job's variables could disturb Python, so
     the script's own environment only gets the two that a later runner needs to adopt the process."""
     env = {**base, **{name: start.env[name] for name in (process.MARK_VARIABLE, KEY_VARIABLE) if name in start.env}}
-    stdin = _open_input(marshal.dumps((*start[:-1], tuple(start.account or ()))))
+    stdin = _open_input(marshal.dumps((*start[:-2], tuple(start.account or ()))))
     try:
-        return process.spawn(sys.executable, _SCRIPT_COMMAND, env, stdin, account)
+        return process.spawn(sys.executable, _SCRIPT_COMMAND, env, stdin, account, start.limit)
     except (OSError, ValueError, subprocess.SubprocessError) as error:
         raise NotStartedError(f"can't start the command: {error}") from error
     finally:

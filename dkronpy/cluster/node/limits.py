@@ -16,10 +16,12 @@ from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.options import ExecutorConfigError
+from dkronpy.core.options.process_limits import ProcessLimits
 from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig, parse_shell
 from dkronpy.core.planner.placement.chain_variables import CHAIN_TIME_VARIABLE
 from dkronpy.core.planner.placement.targeting import AUTOMATIC_VARIABLES
 from dkronpy.runner.shell import build_argv, merge_job_variables
+from dkronpy.runner.system.priority import read_ulimit
 from dkronpy.runner.system.users import list_groups
 from dkronpy.util.threads import DaemonThreadPool
 
@@ -36,6 +38,8 @@ def why_forbidden(dispatch: Dispatch, limits: NodeLimits) -> str:
         return ""
     if limits.users is not None and (reason := _why_user_forbidden(config, limits)):
         return reason
+    if (limits.users is not None or limits.commands is not None) and (privilege := _find_privilege(config.limits)):
+        return f"{'allow-commands' if limits.users is None else 'allow-su'} does not let jobs have {privilege}"
     return "" if limits.commands is None else _why_command_forbidden(dispatch, config, limits)
 
 
@@ -79,6 +83,14 @@ def _why_user_forbidden(config: ShellConfig, limits: NodeLimits) -> str:
     if config.group and _group_id(config.group) not in (list_groups(name, entry.pw_gid) if entry else [os.getegid()]):
         return f"allow-su does not let {name} have the group {config.group}, of which it is no member"
     return ""
+
+
+def _find_privilege(limits: ProcessLimits) -> str:
+    """Describe what a job asks for that only root could give to itself, or return an empty string."""
+    if limits.nice is not None and limits.nice < min(os.nice(0), 0):
+        return "a negative nice"
+    raised = [limit.name for limit in limits.ulimits if (limit.hard or 0) > read_ulimit(limit)[1]]
+    return f"higher ulimits than the agent for {', '.join(raised)}" if raised else ""
 
 
 def _group_id(name: str) -> int | None:

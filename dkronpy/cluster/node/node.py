@@ -236,6 +236,7 @@ class Node:
             fault=self._runner_error,
             knows_later_options=True,
             knows_scripts=True,
+            knows_process_limits=True,
             limits=self._limits().for_announcement(),
         )
         self._send(inventory)

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from dkronpy.core.options.options import GO_TRUE_WORDS
+from dkronpy.core.options.process_limits import parse_process_limits
 from dkronpy.core.options.script import runs_script
 from dkronpy.core.values.environment import is_url_with_secrets
 
@@ -13,9 +14,12 @@ RELEASES_UP_TO_0_3: Final = frozenset({"0.1.0", "0.2.0", "0.3.0"})
 
 
 def find_script_option(executor: str, config: Mapping[str, str]) -> str:
-    """Return `script` or `env_file`, which nodes up to 0.3.0 don't know, if the job uses one. Otherwise return ""."""
-    if executor != "shell":
-        return ""
+    """Return the name of an option in the config that nodes up to 0.3.0 don't know, or "" if there is none."""
+    return (find_file_option(config) or parse_process_limits(config).first_option) if executor == "shell" else ""
+
+
+def find_file_option(config: Mapping[str, str]) -> str:
+    """Return `script` or `env_file` if a `shell` job uses one. Otherwise return ""."""
     if runs_script(config):
         return "script"
     return "env_file" if config.get("env_file") else ""

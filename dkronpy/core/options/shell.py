@@ -23,6 +23,7 @@ from dkronpy.core.options.options import (
     parse_boolean,
     reject_nul,
 )
+from dkronpy.core.options.process_limits import NO_PROCESS_LIMITS, ProcessLimits, parse_process_limits
 from dkronpy.core.options.script import Script, parse_script, runs_script
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.units import SECOND, DurationNs, parse_bytes, parse_duration
@@ -142,6 +143,7 @@ class ShellConfig(msgspec.Struct, frozen=True, gc=False):
     script: Script | None = None
     """With a script, `argv` is its interpreter."""
     env_file: str = ""
+    limits: ProcessLimits = NO_PROCESS_LIMITS
 
 
 def parse_shell(config: Mapping[str, str]) -> ShellConfig:
@@ -156,7 +158,8 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
     else:
         reader.require("command", "write the command to run, or a script")
         argv = reader.read("command", _wrap_in_shell if through_shell else _split_command, ())
-    parsed = ShellConfig(argv, user, group, script=script, **reader.read_given(_SHELL_OPTIONS))
+    limits = parse_process_limits(config)
+    parsed = ShellConfig(argv, user, group, script=script, limits=limits, **reader.read_given(_SHELL_OPTIONS))
     if parsed.env_file and parsed.env_file[0] != "/" and (not parsed.cwd or parsed.env_file[0] in "~$"):
         fix = "write its whole path on the node, such as /etc/app.env, or one relative to cwd"
         reader.add_problem("env_file", f"is not an absolute path: {fix}")
@@ -251,6 +254,14 @@ SHELL_DESCRIPTION: Final = PluginDescription(
             "mem_limit",
             OptionType.SIZE,
             "The most memory that all its processes may use together. A run that exceeds it is killed.",
+        ),
+        PluginOption("cpu_limit", OptionType.NUMBER, "How many processors it may keep busy, such as 0.5."),
+        PluginOption("max_processes", OptionType.INTEGER, "The most processes and threads that it may have at once."),
+        PluginOption("nice", OptionType.INTEGER, "Its priority, from -20 (highest) to 19 (lowest)."),
+        PluginOption(
+            "ulimits",
+            OptionType.MAP,
+            "Limits of each process, with the names and units of prlimit, such as nofile=1024:4096,core=unlimited.",
         ),
         PluginOption(
             "exit_codes", description="What exit codes mean: nagios makes the job a check.", choices=(NAGIOS,)

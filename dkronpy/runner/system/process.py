@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, TypeVarTuple
 
 from dkronpy.core.model.runs.execution import Usage
+from dkronpy.runner.command import change_user, print_note
 from dkronpy.runner.system import libc
 from dkronpy.runner.system.capabilities import as_owner
 from dkronpy.runner.system.usage import measure_usage
@@ -84,10 +85,11 @@ def spawn(
     env: Mapping[str, str],
     stdin: int,
     account: UnixAccount | None,
+    as_runner: Callable[[], None] | None = None,
     as_user: Callable[[], None] | None = None,
 ) -> SpawnedChild:
-    """Start a process in its own session, with standard output and error going to one pipe. With an `account`, the
-    process calls `as_user` once it has changed its user. It runs after a fork, so it must take no lock.
+    """Start a process in its own session, with standard output and error going to one pipe. The process calls
+    `as_runner`, changes to the `account`, and calls `as_user`. They run after a fork, so they must take no lock.
 
     The process's end of the pipe is open for reading too. So the pipe stays intact while no runner reads it, and
     writing to it never fails. Raises OSError, ValueError and SubprocessError."""
@@ -98,8 +100,10 @@ def spawn(
         end = os.open(f"/proc/self/fd/{pipe}", os.O_RDWR | os.O_CLOEXEC)
         try:
             # `_spawn` lowers the limit of open files for a moment, so it only works with low descriptors.
-            fast = account is None and max(stdin, end) < _inherited_file_limit() // 2
-            pid = _spawn(path, argv, env, stdin, end) if fast else _fork(account, as_user, path, argv, env, stdin, end)
+            if account is None and as_runner is None and max(stdin, end) < _inherited_file_limit() // 2:
+                pid = _spawn(path, argv, env, stdin, end)
+            else:
+                pid = _fork(partial(_prepare_child, account, as_runner, as_user), path, argv, env, stdin, end)
         finally:
             os.close(end)
         return SpawnedChild(MainProcess(pid, earliest, _ticks_since_boot()), pipe, os.fstat(pipe).st_ino)
@@ -120,17 +124,9 @@ def _spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int,
 
 
 def _fork(
-    account: UnixAccount | None,
-    as_user: Callable[[], None] | None,
-    path: str,
-    argv: tuple[str, ...],
-    env: Mapping[str, str],
-    stdin: int,
-    output: int,
+    prepare: Callable[[], None], path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, output: int
 ) -> int:
-    """Start a process with fork. `_spawn` is three times as fast, but can't change users or pass high descriptors."""
-    if account is not None:
-        os.fchown(output, account.uid, account.gid)  # lets the process open /dev/stdout
+    """Start a process with fork. `_spawn` is three times as fast, but can't `prepare` it or pass high descriptors."""
     popen = subprocess.Popen(
         argv,
         executable=path,
@@ -140,19 +136,26 @@ def _fork(
         close_fds=False,  # no descriptor is inheritable
         env=env,
         start_new_session=True,
-        user=account.uid if account else None,
-        group=account.gid if account else None,
-        extra_groups=account.groups if account else None,
-        preexec_fn=partial(_prepare_child, as_user),  # takes no lock, so other threads do no harm
+        preexec_fn=prepare,  # takes no lock, so other threads do no harm
     )
     popen.returncode = 0  # `reap` waits for the process, not Popen
     return popen.pid
 
 
-def _prepare_child(as_user: Callable[[], None] | None) -> None:
+def _prepare_child(
+    account: UnixAccount | None, as_runner: Callable[[], None] | None, as_user: Callable[[], None] | None
+) -> None:
     _lower_file_limit()
     for signum in _RESET_SIGNALS:
         signal.signal(signum, signal.SIG_DFL)
+    try:
+        if as_runner is not None:
+            as_runner()
+        if account is not None:
+            change_user(*account)
+    except OSError as error:  # Popen would hide the reason
+        print_note(f"can't start the command: {error.strerror}")
+        os._exit(126)
     if as_user is not None:
         as_user()
 

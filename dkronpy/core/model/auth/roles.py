@@ -278,6 +278,11 @@ def _user_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     if config.cwd:
         enter = "write cd into the command instead, and set shell to true"
         yield "executor_config.cwd", f"the agent enters the directory as its own user: {why}; {enter}"
+    if (config.limits.nice or 0) < 0:
+        yield "executor_config.nice", f"the agent raises the priority as its own user: {why}; write 0 or more"
+    if config.limits.ulimits:
+        instead = "write ulimit or prlimit into the command instead"
+        yield "executor_config.ulimits", f"the agent sets the limits as its own user: {why}; {instead}"
     if config.run_dir:  # then PWD does the same as cwd
         envs = {
             "executor_config.env": config.env,

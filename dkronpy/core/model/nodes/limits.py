@@ -15,7 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
-from dkronpy.core.options.later_options import find_script_option
+from dkronpy.core.options.later_options import find_file_option
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.shell import SHELL_ARGV, SHELL_DESCRIPTION, parse_shell
 
@@ -139,7 +139,7 @@ class NodeLimits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def option_refusal(self, config: Mapping[str, str]) -> str:
         """Return why an option of a `shell` job is forbidden. No entry can vouch for a script or a file's variables."""
-        option = "" if self.commands is None else find_script_option(SHELL_DESCRIPTION.name, config)
+        option = "" if self.commands is None else find_file_option(config)
         return f"allow-commands does not let jobs have the option {option}" if option else ""
 
     def entries_for(self, argv: Sequence[str]) -> list[AllowedCommand]:

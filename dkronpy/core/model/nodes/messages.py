@@ -15,6 +15,7 @@ from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.runs.execution import ExecutionState, Usage
 from dkronpy.core.options.later_options import find_newer_option, find_script_option
 from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.options.process_limits import parse_process_limits
 from dkronpy.core.values.environment import find_secret_names, options_with_secrets
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -207,12 +208,17 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """The node's limits. It ends the session when they change. Nodes up to 0.2.0 don't send them."""
     knows_scripts: bool = False
     """Whether the node knows the options `script` and `env_file`. Up to 0.3.0 it doesn't."""
+    knows_process_limits: bool = False
+    """Whether the node knows the options in `core/options/process_limits.py`. Up to 0.3.0 it doesn't."""
 
     def find_unknown_option(self, dispatch: Dispatch) -> str:
         """Return an option of the dispatch that the node would ignore, or ""."""
         if not self.knows_later_options and (option := find_newer_option(dispatch.executor, dispatch.config)):
             return option
-        return "" if self.knows_scripts else find_script_option(dispatch.executor, dispatch.config)
+        if not self.knows_scripts:
+            return find_script_option(dispatch.executor, dispatch.config)
+        is_known = self.knows_process_limits or dispatch.executor != "shell"
+        return "" if is_known else parse_process_limits(dispatch.config).first_option
 
 
 class DispatchRejected(msgspec.Struct, frozen=True, tag="refused", array_like=True):

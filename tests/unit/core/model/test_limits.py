@@ -92,6 +92,8 @@ def test_any_user_includes_the_agents() -> None:
     ("job", "field"),
     [
         (made(config={"su": "team-a", "cwd": "/root/x"}), "executor_config.cwd"),
+        (made(config={"su": "team-a", "nice": "-1"}), "executor_config.nice"),
+        (made(config={"su": "team-a", "ulimits": "core=unlimited"}), "executor_config.ulimits"),
         (made(config={"su": "team-a", "run_dir": "true", "env": "PWD=/root/x"}), "executor_config.env"),
         (
             made(config={"su": "team-a", "run_dir": "true"}, schedules=[{"schedule": "@daily", "env": {"PWD": "/x"}}]),

@@ -1,0 +1,112 @@
+"""Parses the options of the executor `shell` that set the priority and the limits of a job's processes.
+
+Releases up to 0.3.0 stored any text under these names, and ignored it. So an invalid value never keeps a stored job
+from running: it is left out, and the run says so."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from functools import partial
+from typing import Final, NamedTuple
+
+import msgspec
+
+from dkronpy.core.options.options import FieldProblem, OptionReader
+from dkronpy.core.values.environment import parse_environment
+
+UNLIMITED: Final = 2**63 - 1
+"""Stands for `unlimited`, and is greater than any other limit."""
+_RESOURCES: Final = (
+    *("cpu", "fsize", "data", "stack", "core", "rss", "nproc", "nofile"),
+    *("memlock", "as", "locks", "sigpending", "msgqueue", "nice", "rtprio", "rttime"),
+)
+"""The resources of setrlimit(2), in the order of Linux's numbers for them."""
+_ULIMIT_PATTERN: Final = re.compile(r"(unlimited|[0-9]{1,18})?(?:(:)(unlimited|[0-9]{1,18})?)?")
+_MAX_PROCESSES: Final = 1 << 22  # the most that Linux can have
+_MIN_CPUS: Final = 0.01  # the least that Linux can enforce
+_MAX_CPUS: Final = 10_000
+
+
+class Ulimit(NamedTuple):
+    """A limit of setrlimit(2). None keeps the value that the process inherits."""
+
+    name: str
+    soft: int | None
+    hard: int | None
+
+    @property
+    def resource(self) -> int:
+        return _RESOURCES.index(self.name)
+
+
+class ProcessLimits(msgspec.Struct, frozen=True, gc=False):
+    """The valid options, under their own names. A limit of 0 means no limit."""
+
+    nice: int | None = None
+    ulimits: tuple[Ulimit, ...] = ()
+    cpu_limit: float = 0
+    max_processes: int = 0
+    mistakes: tuple[FieldProblem, ...] = ()
+    """The options that are left out because they are invalid."""
+
+    @property
+    def first_option(self) -> str:
+        """The name of the first option that has an effect, or ""."""
+        return next((name for name in LIMIT_OPTIONS if getattr(self, name) != getattr(NO_PROCESS_LIMITS, name)), "")
+
+
+NO_PROCESS_LIMITS: Final = ProcessLimits()
+
+
+def parse_process_limits(config: Mapping[str, str]) -> ProcessLimits:
+    if LIMIT_OPTIONS.keys().isdisjoint(config):
+        return NO_PROCESS_LIMITS
+    reader = OptionReader("executor_config", config)
+    values = reader.read_given({name: (name, parse) for name, parse in LIMIT_OPTIONS.items()})
+    return ProcessLimits(**values, mistakes=tuple(reader.problems))
+
+
+def find_limit_mistakes(executor: str, config: Mapping[str, str]) -> tuple[FieldProblem, ...]:
+    return parse_process_limits(config).mistakes if executor == "shell" else ()
+
+
+def _parse_integer(lowest: int, highest: int, text: str) -> int:
+    if not re.fullmatch(r"[+-]?[0-9]{1,9}", text.strip()) or not lowest <= int(text) <= highest:
+        raise ValueError(f"{text[:80]!r} is not a whole number from {lowest} to {highest}: write one such as 10")
+    return int(text)
+
+
+def _parse_cpus(text: str) -> float:
+    cpus = float(text) if re.fullmatch(r"[0-9]{0,9}\.?[0-9]{1,20}", text.strip()) else None
+    if cpus is None or (cpus and not _MIN_CPUS <= cpus <= _MAX_CPUS):
+        problem = f"is not a number of processors from {_MIN_CPUS} to {_MAX_CPUS}"
+        raise ValueError(f"{text[:80]!r} {problem}: write one such as 0.5")
+    return cpus
+
+
+def _parse_ulimits(text: str) -> tuple[Ulimit, ...]:
+    return tuple(_parse_ulimit(name, value.strip()) for name, value in parse_environment(text).items())
+
+
+def _parse_ulimit(name: str, text: str) -> Ulimit:
+    if name not in _RESOURCES:
+        raise ValueError(f"{name[:80]!r} is not a resource: write one of {', '.join(sorted(_RESOURCES))}")
+    match = _ULIMIT_PATTERN.fullmatch(text)
+    if match is None or not (match[1] or match[3]):
+        fix = "write a whole number or unlimited, or a soft and a hard limit such as 1024:4096"
+        raise ValueError(f"{name}: {text[:80]!r} is not a limit: {fix}")
+    words = match[1], match[3] if match[2] else match[1]
+    soft, hard = (None if word is None else UNLIMITED if word == "unlimited" else int(word) for word in words)
+    if soft is not None and hard is not None and soft > hard:
+        raise ValueError(f"{name}: the soft limit is above the hard one: write the lower one first")
+    return Ulimit(name, soft, hard)
+
+
+LIMIT_OPTIONS: Final = {
+    "nice": partial(_parse_integer, -20, 19),
+    "ulimits": _parse_ulimits,
+    "cpu_limit": _parse_cpus,
+    "max_processes": partial(_parse_integer, 0, _MAX_PROCESSES),
+}
+"""The functions that read the options, by name."""

@@ -1,0 +1,75 @@
+"""The options `nice`, `ulimits`, `cpu_limit` and `max_processes`, and the nodes that get them."""
+
+from __future__ import annotations
+
+import resource
+
+import pytest
+
+from dkronpy.core.model.nodes.limits import NodeLimits
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.messages import Dispatch, Inventory
+from dkronpy.core.options.process_limits import UNLIMITED, ProcessLimits, Ulimit, find_limit_mistakes
+from dkronpy.core.options.shell import parse_shell
+
+VALID = {"nice": "0", "ulimits": "core=0", "cpu_limit": "0.5", "max_processes": "10"}
+OLD_NODE = Member("old", "", 0, {"dkron_version": "0.3.0"})
+
+
+def limits(**config: str) -> ProcessLimits:
+    return parse_shell({"command": "date", **config}).limits
+
+
+def test_values() -> None:
+    assert limits(**VALID) == ProcessLimits(0, (Ulimit("core", 0, 0),), 0.5, 10)
+    assert limits(nice="-20").nice == -20
+    assert limits(ulimits="nofile=1024:4096, core=unlimited,stack=5:,as=:7").ulimits == (
+        ("nofile", 1024, 4096),
+        ("core", UNLIMITED, UNLIMITED),
+        ("stack", 5, None),
+        ("as", None, 7),
+    )
+    assert limits(ulimits='{"nproc": "5:unlimited"}').ulimits == (("nproc", 5, UNLIMITED),)
+
+
+def test_resources_have_the_numbers_of_the_system() -> None:
+    known = {name[7:].lower(): getattr(resource, name) for name in dir(resource) if name.startswith("RLIMIT_")}
+    del known["ofile"]
+    assert {name: limits(ulimits=f"{name}=1").ulimits[0].resource for name in known} == known
+
+
+@pytest.mark.parametrize(
+    ("option", "text", "fix"),
+    [
+        ("nice", "low", "from -20 to 19"),
+        ("nice", "20", "from -20 to 19"),
+        ("ulimits", "files=1", "nofile"),
+        ("ulimits", "nofile", "NAME=VALUE"),
+        ("ulimits", "nofile=:", "1024:4096"),
+        ("ulimits", "stack=8M", "whole number"),
+        ("ulimits", "nofile=unlimited:5", "lower one first"),
+        ("cpu_limit", "50%", "0.5"),
+        ("cpu_limit", "nan", "0.5"),
+        ("cpu_limit", "0.001", "from 0.01"),
+        ("max_processes", "-1", "whole number"),
+    ],
+)
+def test_an_invalid_value_is_named_but_keeps_no_stored_job_from_running(option: str, text: str, fix: str) -> None:
+    config = {"command": "date", option: text}
+    ((field, message),) = find_limit_mistakes("shell", config)
+    assert field == f"executor_config.{option}"
+    assert fix in message
+    assert parse_shell(config).limits == ProcessLimits(mistakes=((field, message),))
+    assert not OLD_NODE.refusal("shell", config)
+    assert not find_limit_mistakes("docker", config)
+
+
+@pytest.mark.parametrize("option", VALID)
+def test_only_nodes_that_know_an_option_get_it(option: str) -> None:
+    config = {"command": "date", option: VALID[option]}
+    dispatch = Dispatch("job", 1, 1, "node", "shell", config)
+    assert option in OLD_NODE.refusal("shell", config)
+    assert Inventory("", ()).find_unknown_option(dispatch) == option
+    assert Inventory("", (), knows_scripts=True).find_unknown_option(dispatch) == option
+    assert not Inventory("", (), knows_scripts=True, knows_process_limits=True).find_unknown_option(dispatch)
+    assert not NodeLimits(commands=("date",)).refusal("shell", config)
