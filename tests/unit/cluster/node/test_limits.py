@@ -195,7 +195,7 @@ def test_a_command_only_gets_the_parents_variables_that_its_entry_allows() -> No
 @pytest.mark.parametrize("limits", [NodeLimits(users=("*",)), NodeLimits(commands=("true",))])
 def test_a_restricted_node_gives_no_job_what_only_root_could(limits: NodeLimits) -> None:
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    assert why_forbidden(order(nice="-20"), limits) == Mentions("allow-", "negative nice")
-    assert why_forbidden(order(ulimits=f"core=0,nofile=1:{hard + 1}"), limits) == Mentions("allow-", "for nofile")
+    assert why_forbidden(order(nice="-20"), limits) == Mentions("allow- … negative nice")
+    assert why_forbidden(order(ulimits=f"core=0,nofile=1:{hard + 1}"), limits) == Mentions("allow- … for nofile")
     assert not why_forbidden(order(nice="5", ulimits=f"nofile={hard}", cpu_limit="1"), limits)
     assert not why_forbidden(order(nice="-20", ulimits="nofile=unlimited"), NodeLimits(executors=("shell",)))
