@@ -817,6 +817,7 @@ paths:
                       node: {type: string, maxLength: 255, description: 'The machine, if each has a scheduler of its own.'}
                       timezone: {type: string, description: The time zone in which the old scheduler reads the schedule.}
                       absent: {type: boolean, description: Whether this scheduler doesn't have the job.}
+                      stopped: {type: boolean}
                   description: All runs of a job that its old scheduler started after `since` and up to `until`. Times are ns since the
                     epoch.
       responses:
@@ -2304,6 +2305,7 @@ paths:
       x-needs: edit
       tags: [jobs]
       summary: Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
+      description: For a shadow, this resumes the job at its old scheduler if it is stopped there.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       requestBody:
@@ -9815,6 +9817,10 @@ components:
           allOf:
           - {$ref: '#/components/schemas/Busiest'}
           description: Missing if no run comes, goes or moves.
+        shadows:
+          allOf:
+          - {$ref: '#/components/schemas/WhatIfShadows'}
+          description: Missing if the change concerns no shadow. The other fields leave shadows out.
     WhatIfDependent:
       type: object
       description: 'A job that would run differently after its parents. Its runs are not counted: they depend on their results.'
@@ -9868,6 +9874,17 @@ components:
           type: array
           items: {$ref: '#/components/schemas/WhatIfExample'}
           description: The first three of each effect, in the order of time.
+    WhatIfShadows:
+      type: object
+      description: What the change would do to shadows once they are cut over. Until then, they start no runs.
+      required: [jobs, dependents]
+      properties:
+        jobs:
+          type: array
+          items: {$ref: '#/components/schemas/WhatIfJob'}
+        dependents:
+          type: array
+          items: {$ref: '#/components/schemas/WhatIfDependent'}
     WhatIfShift:
       type: object
       description: By how many seconds runs move. Negative is earlier.

@@ -122,6 +122,7 @@ __all__ = [
     "WhatIf",
     "WhatIfDependent",
     "WhatIfJob",
+    "WhatIfShadows",
 ]
 
 

@@ -1441,6 +1441,8 @@ class WhatIf(_WhatIfKeywords):
     dependents: list[WhatIfDependent]
     busiest: NotRequired[dict[str, Any]]
     """Missing if no run comes, goes or moves."""
+    shadows: NotRequired[WhatIfShadows]
+    """Missing if the change concerns no shadow. The other fields leave shadows out."""
 
 
 class WhatIfDependent(TypedDict):
@@ -1469,3 +1471,10 @@ class WhatIfJob(TypedDict):
     shift: NotRequired[dict[str, float]]
     examples: list[dict[str, Any]]
     """The first three of each effect, in the order of time."""
+
+
+class WhatIfShadows(TypedDict):
+    """What the change would do to shadows once they are cut over. Until then, they start no runs."""
+
+    jobs: list[WhatIfJob]
+    dependents: list[WhatIfDependent]

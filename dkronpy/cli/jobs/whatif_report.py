@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing, OutputFormat
+from dkronpy.cli.base.output import Column, Listing, OutputFormat, pluralize
 from dkronpy.cli.base.terminal import wrap_text
 from dkronpy.core.values.units import SECOND, format_duration
 
 if TYPE_CHECKING:
-    from dkronpy.client import WhatIf, WhatIfDependent, WhatIfJob
+    from dkronpy.client import WhatIf, WhatIfDependent, WhatIfJob, WhatIfShadows
 
 MAX_ROWS: Final = 50
 """Longer tables are cut off. JSON, YAML and tabular output have all rows."""
@@ -31,6 +31,9 @@ _NODE_SHORTAGE_LABELS: Final = {
     "fewer_nodes": "may have fewer nodes",
     "no_node": "may get no node",
 }
+_COUNT_COLUMNS: Final = tuple(
+    Column(key.upper(), lambda row, key=key: f"{row[key]:,}", align_right=True) for key in ("before", "after")
+)
 
 
 class _ReportTable(NamedTuple):
@@ -46,11 +49,13 @@ def print_report(context: CommandContext, report: WhatIf) -> None:
     elif output.format is OutputFormat.TABULAR:
         rows = [*({**job, **job["effects"]} for job in report["jobs"]), *report["dependents"]]
         output.print_rows(rows, Listing(keys=f"name before after {' '.join(_EFFECT_VERBS)} parents"), "")
+        for line in _describe_shadows(report):
+            context.warn(line)
         if not report["complete"]:
             context.note(f"dkron: the {_explain_truncation(report)}")
     else:
         size = output.terminal.size[0]
-        lines = wrap_text(_summarize(report), size)
+        lines = wrap_text(summarize_report(report), size)
         for columns, shown, note in _build_tables(report):
             lines += ["", *output.render_table(shown, columns), *(wrap_text(note, size) if note else ())]
         for line in lines:
@@ -58,7 +63,7 @@ def print_report(context: CommandContext, report: WhatIf) -> None:
 
 
 def print_markdown(context: CommandContext, report: WhatIf) -> None:
-    lines = [f"**{_summarize(report)}**"]
+    lines = [f"**{summarize_report(report)}**"]
     for columns, rows, note in _build_tables(report):
         table = [
             [column.title.capitalize() for column in columns],
@@ -70,12 +75,16 @@ def print_markdown(context: CommandContext, report: WhatIf) -> None:
         context.output.print_line(line)
 
 
-def _summarize(report: WhatIf) -> str:
+def summarize_report(report: WhatIf) -> str:
     jobs = len(report["jobs"])
     dependents = len(report["dependents"])
     changes = f"the runs of {jobs:,} job{'s' * (jobs > 1)} change: {_describe_effects(report['effects'])}"
     if not jobs:
         changes = "no scheduled run changes" if dependents else "no run changes"
+    if shadows := report.get("shadows"):
+        count = len({job["name"] for job in (*shadows["jobs"], *shadows["dependents"])})
+        of_shadows = f"the runs of {pluralize(count, 'shadow')} would change after a cutover"
+        changes = f"{changes}, and {of_shadows}" if jobs or dependents else f"only {of_shadows}"
     text = f"From {_format_minute(report['from'])} to {_format_minute(report['to'])}, {changes}."
     return text if report["complete"] else f"{text} The {_explain_truncation(report)}."
 
@@ -84,28 +93,38 @@ def _explain_truncation(report: WhatIf) -> str:
     return f"whole period is too much work: for the rest, ask with --from {report['to']}"
 
 
+def _describe_shadows(report: WhatIf) -> Iterator[str]:
+    if shadows := report.get("shadows"):
+        for job in shadows["jobs"]:
+            yield f"runs of the shadow {job['name']}: {_describe_effects(job['effects'], job.get('shift'))}"
+        for dependent in shadows["dependents"]:
+            yield f"runs of the shadow {dependent['name']} change: {_describe_reasons(dependent)}"
+
+
 def _build_tables(report: WhatIf) -> list[_ReportTable]:
-    jobs = sorted(report["jobs"], key=lambda job: -sum(job["effects"].values()))
-    counts = [
-        Column(key.upper(), lambda row, key=key: f"{row[key]:,}", align_right=True) for key in ("before", "after")
-    ]
-    sections = [
-        _build_limited_table(
-            jobs,
-            Column("JOB", "name"),
-            *counts,
-            Column("RUNS", lambda job: _describe_effects(job["effects"], job.get("shift"))),
-            Column("THE FIRST", _describe_first_change, drop_rank=1, min_width=16),
-        ),
-        _build_limited_table(report["dependents"], Column("DEPENDENT", "name"), Column("WHY", _describe_reasons)),
-    ]
+    sections = _build_job_tables(report, "JOB", "DEPENDENT")
+    if shadows := report.get("shadows"):
+        sections += _build_job_tables(shadows, "SHADOW", "DEPENDENT SHADOW")
     if busiest := report.get("busiest"):
         minutes = {minute["time"]: minute for minute in (*busiest["before"], *busiest["after"])}
         rows = sorted(minutes.values(), key=lambda minute: (-max(minute["before"], minute["after"]), minute["time"]))
         note = f"Minutes after {_format_minute(busiest['to'])} were not counted."
-        columns = [Column("BUSIEST MINUTES", lambda row: _format_minute(row["time"])), *counts]
+        columns = [Column("BUSIEST MINUTES", lambda row: _format_minute(row["time"])), *_COUNT_COLUMNS]
         sections.append(_ReportTable(columns, rows, "" if busiest["to"] == report["to"] else note))
     return [section for section in sections if section.rows]
+
+
+def _build_job_tables(changes: WhatIf | WhatIfShadows, job_title: str, dependent_title: str) -> list[_ReportTable]:
+    return [
+        _build_limited_table(
+            sorted(changes["jobs"], key=lambda job: -sum(job["effects"].values())),
+            Column(job_title, "name"),
+            *_COUNT_COLUMNS,
+            Column("RUNS", lambda job: _describe_effects(job["effects"], job.get("shift"))),
+            Column("THE FIRST", _describe_first_change, drop_rank=1, min_width=16),
+        ),
+        _build_limited_table(changes["dependents"], Column(dependent_title, "name"), Column("WHY", _describe_reasons)),
+    ]
 
 
 def _build_limited_table(rows: Sequence[Any], *columns: Column) -> _ReportTable:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Container, Iterator, Sequence
-from typing import Annotated, Any, Final, cast
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from typing import Annotated, Any, Final, TypeVar, cast
 
 import msgspec
 from aiohttp.web import Request
@@ -113,6 +113,13 @@ class BusiestSchema(msgspec.Struct, frozen=True):
     after: list[BusyMinuteSchema]
 
 
+class WhatIfShadowsSchema(msgspec.Struct, frozen=True):
+    """What the change would do to shadows once they are cut over. Until then, they start no runs."""
+
+    jobs: list[WhatIfJobSchema]
+    dependents: list[WhatIfDependentSchema]
+
+
 class WhatIfSchema(msgspec.Struct, frozen=True, rename={"start": "from"}):
     """What a change would do to the runs from `from` until just before `to`."""
 
@@ -127,6 +134,8 @@ class WhatIfSchema(msgspec.Struct, frozen=True, rename={"start": "from"}):
     dependents: list[WhatIfDependentSchema]
     busiest: BusiestSchema | UnsetType
     """Missing if no run comes, goes or moves."""
+    shadows: WhatIfShadowsSchema | UnsetType
+    """Missing if the change concerns no shadow. The other fields leave shadows out."""
 
 
 def describe_busiest(end: TimeNs, before: Sequence[BusyMinute], after: Sequence[BusyMinute]) -> BusiestSchema:
@@ -147,6 +156,18 @@ def _build_rows(before: Scenario, after: Scenario, jobs: list[ChangedRuns]) -> I
         items.append(WhatIfJobSchema(name, runs_before, runs_after, counts, shift, examples))
         yield
     return items
+
+
+_Row = TypeVar("_Row", WhatIfJobSchema, WhatIfDependentSchema)
+
+
+def _split_off_shadows(rows: Iterable[_Row], forecast: ScenarioComparison) -> tuple[list[_Row], list[_Row]]:
+    """Return the rows of the jobs that run, and those of shadows."""
+    running: list[_Row] = []
+    shadows: list[_Row] = []
+    for row in rows:
+        (shadows if forecast.stays_shadow(row.name) else running).append(row)
+    return running, shadows
 
 
 def _describe_example(example: EffectExample, old: Schedule | None, new: Schedule | None) -> WhatIfExampleSchema:
@@ -183,21 +204,24 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         fleet = NodeAvailability(members, self._mirror.drains, _resolve_absences(spec, members, start, end))
         before, after = await self._build_scenarios(request, spec)
         forecast = ScenarioComparison(before, after, fleet, start, end)
-        jobs = await self._slicer.run(forecast.compare_jobs(_make_time_limit(request, CHANGED_JOBS_SECONDS)))
-        dependents = await self._slicer.run(forecast.find_affected_dependents(jobs))
+        changed = await self._slicer.run(forecast.compare_jobs(_make_time_limit(request, CHANGED_JOBS_SECONDS)))
+        affected = await self._slicer.run(forecast.find_affected_dependents(changed))
+        rows = await self._slicer.run(_build_rows(before, after, changed))
+        jobs, shadow_jobs = _split_off_shadows(rows, forecast)
+        dependents, shadow_dependents = _split_off_shadows((WhatIfDependentSchema(*job) for job in affected), forecast)
         busiest: BusiestSchema | None = None
-        if spec.busiest and any(not _TIMING_EFFECTS.isdisjoint(job.effects.counts) for job in jobs):
+        if spec.busiest and any(job.effects[effect] for job in jobs for effect in _TIMING_EFFECTS):
             counting = forecast.find_busiest_minutes(spec.busiest, _make_time_limit(request, OTHER_JOBS_SECONDS))
             busiest = describe_busiest(*await self._slicer.run(counting))
-        rows = await self._slicer.run(_build_rows(before, after, jobs))
         return WhatIfSchema(
             start=format_rfc3339(start),
             to=format_rfc3339(forecast.end),
             complete=forecast.end == end,
-            effects={effect: sum(row.effects[effect] for row in rows) for effect in Effect},
-            jobs=rows,
-            dependents=[WhatIfDependentSchema(*each) for each in dependents],
+            effects={effect: sum(row.effects[effect] for row in jobs) for effect in Effect},
+            jobs=jobs,
+            dependents=dependents,
             busiest=busiest or UNSET,
+            shadows=WhatIfShadowsSchema(shadow_jobs, shadow_dependents) if shadow_jobs or shadow_dependents else UNSET,
         )
 
     def _relevant_members(self, request: Request) -> Sequence[Member]:

@@ -58,7 +58,7 @@ class NodeAvailability:
             return ()
         if not usual.alive:
             # If the job already has no node, that is not an effect of the change.
-            if old is not None and not (old.is_external or old.disabled or old.shadow):
+            if old is not None and not (old.is_external or old.disabled) and old.shadow == job.shadow:
                 old_nodes = self._matching_nodes(old)
                 if old_nodes is not None and not old_nodes.alive:
                     return ()

@@ -53,13 +53,6 @@ class Scenario:
             job.timezone if calendars or job.blackouts else "",
         )
 
-    def dependency_key(self, name: str) -> Hashable:
-        """Return a key for the conditions under which a job runs after its parents, or None if it never does."""
-        job = self.jobs.get(name)
-        if job is None or job.dependency is None or job.disabled or job.shadow:
-            return None
-        return job.dependency, self.exclusion_key(job)
-
 
 class ChangedRuns(NamedTuple):
     """A job's number of runs before and after the change, and what happens to them."""
@@ -92,7 +85,8 @@ class BusyMinute(NamedTuple):
 class ScenarioComparison:
     """Compares the runs in [start, end) before and after a change. Call `compare_jobs` first.
 
-    If the time or the work limit runs out, `end` is moved earlier, so that all numbers are exact up to `end`."""
+    A job that is a shadow on both sides is compared as if it ran, because people ask before they cut it over. If the
+    time or the work limit runs out, `end` is moved earlier, so that all numbers are exact up to `end`."""
 
     _before: Scenario
     _after: Scenario
@@ -104,6 +98,10 @@ class ScenarioComparison:
         self._series_cache: dict[Hashable, FireSeries] = {}
         self._pairs: dict[str, tuple[FireSeries | None, FireSeries | None]] = {}
         """The scheduled times before and after the change, of each job that `compare_jobs` has examined."""
+
+    def stays_shadow(self, name: str) -> bool:
+        """Whether the job starts no runs before or after the change, because it is a shadow."""
+        return all(job.shadow for job in (self._before.jobs.get(name), self._after.jobs.get(name)) if job is not None)
 
     def compare_jobs(self, has_time_left: Callable[[], bool]) -> IncrementalWork[list[ChangedRuns]]:
         """Return the jobs whose scheduled runs change, sorted by name."""
@@ -147,13 +145,14 @@ class ScenarioComparison:
         children = defaultdict[str, list[str]](list)
         own_effects: dict[str, tuple[bool, Effect | None]] = {}
         for name in self._before.jobs.keys() | self._after.jobs.keys():
-            trigger = self._after.dependency_key(name)
+            trigger = self._dependency_key(self._after, name)
             effects = set[Effect]()
             if trigger is not None:
                 for parent in self._after.jobs[name].parents:
-                    children[parent].append(name)
+                    if self.stays_shadow(name) or not self.stays_shadow(parent):
+                        children[parent].append(name)
                 effects = {each.effect for each in self._shortages(name) if each.start < self.end}
-            if (differs := trigger != self._before.dependency_key(name)) or effects:
+            if (differs := trigger != self._dependency_key(self._before, name)) or effects:
                 own_effects[name] = differs, max(effects, key=[*Effect].index, default=None)
             yield
         queue = [job.name for job in changed if job.effects.counts.keys() - _HARMLESS_EFFECTS]
@@ -181,9 +180,10 @@ class ScenarioComparison:
         before = Counter[FireSeries | None]()
         after = Counter[FireSeries | None]()
         for name in self._before.jobs.keys() | self._after.jobs.keys():
-            old, new = self._pairs.get(name) or (self._get_series(self._after, name),) * 2
-            before[old] += 1
-            after[new] += 1
+            if not self.stays_shadow(name):
+                old, new = self._pairs.get(name) or (self._get_series(self._after, name),) * 2
+                before[old] += 1
+                after[new] += 1
             yield
         all_series = self._series_cache.values()
         unexpanded = (series for series in all_series if not series.comparison_count)
@@ -219,10 +219,20 @@ class ScenarioComparison:
             return ()
         return self._availability.shortages(old, new)
 
+    def _active_job(self, scenario: Scenario, name: str) -> Job | None:
+        """Return the job if its runs count in this scenario."""
+        job = scenario.jobs.get(name)
+        return None if job is None or job.disabled or (job.shadow and not self.stays_shadow(name)) else job
+
+    def _dependency_key(self, scenario: Scenario, name: str) -> Hashable:
+        """Return a key for the conditions under which a job runs after its parents, or None if it never does."""
+        job = self._active_job(scenario, name)
+        return None if job is None or job.dependency is None else (job.dependency, scenario.exclusion_key(job))
+
     def _get_series(self, scenario: Scenario, name: str) -> FireSeries | None:
         """Return the job's scheduled runs; None if it has none."""
-        job = scenario.jobs.get(name)
-        if job is None or job.disabled or job.shadow or (schedule := readable_schedule(job)) is None:
+        job = self._active_job(scenario, name)
+        if job is None or (schedule := readable_schedule(job)) is None:
             return None
         if job.ephemeral and (only := scenario.exclusions.next_fire(job, schedule, self._start - 1)) is not None:
             job = replace(job, expires_at=only)

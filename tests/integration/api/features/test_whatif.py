@@ -60,6 +60,22 @@ async def test_a_new_version_of_a_job(node: ApiNode, api: TestClient) -> None:
     assert node.mirror.revision == revision
 
 
+async def test_shadows_are_reported_apart_from_the_jobs_that_run(api: TestClient) -> None:
+    stored = await create(api, "a", schedule="0 2 * * *", timezone="UTC", shadow=True)
+    await create(api, "after", schedule="", parent_job="a", shadow=True)
+    await create(api, "never_started", schedule="", parent_job="a")
+    answer = await asked(api, jobs=[{**stored, "schedule": "0 3 * * *"}])
+    assert (answer["jobs"], answer["dependents"], answer["effects"], "busiest" in answer) == ([], [], NONE, False)
+    assert effects(answer["shadows"]) == {"a": {"moved": 31}}
+    assert [each["name"] for each in answer["shadows"]["dependents"]] == ["after"]
+
+    await create(api, "b", schedule="0 2 * * *")
+    await create(api, "c", schedule="0 2 * * *", shadow=True)
+    answer = await asked(api, timezone="Asia/Tokyo", busiest=1)
+    assert ([*effects(answer)], [*effects(answer["shadows"])]) == (["b"], ["c"])
+    assert answer["busiest"]["after"][0]["after"] == 1
+
+
 async def test_new_and_deleted_jobs_and_calendars(api: TestClient) -> None:
     assert (await api.put("/v1/calendars/freeze", json={"days": ["01-10"], "all_jobs": True})).status == 201
     daily = {"schedule": "0 2 * * *", "timezone": "UTC"}

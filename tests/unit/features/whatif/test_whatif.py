@@ -84,7 +84,7 @@ def fires(of: Job, length: int) -> list[int]:
         (job("0 2 * * *"), job("0 2 * * *", disabled=True), {"removed": 7}),
         (job("0 2 * * *"), job("0 2 * * *", shadow=True), {"removed": 7}),
         (job("0 2 * * *", shadow=True), job("0 2 * * *"), {"added": 7}),
-        (job("0 2 * * *", shadow=True), job("0 3 * * *", shadow=True), {}),
+        (job("0 2 * * *", shadow=True), job("0 3 * * *", shadow=True), {"moved": 7}),
         (job("0 2 * * *"), job("0 2 * * *", ephemeral=True), {"removed": 6}),
         (job("0 2 * * *"), job("0 2 * * *", expires_at="2027-03-24T12:00:00Z"), {"removed": 4}),
         (job("0 2 * * *"), job("0 2 * * *", retries=3), {}),
@@ -160,7 +160,7 @@ def away(start: int, end: int, *nodes: str) -> NodeAbsence:
         ({"wait_for_target": "2d"}, {"waiting": 24}),
         ({"wait_for_target": "2d", "concurrency": "forbid"}, {"no_node": 23, "waiting": 1}),
         ({"executor": "external"}, {}),
-        ({"shadow": True}, {}),
+        ({"shadow": True}, {"no_node": 24}),
     ],
 )
 def test_a_node_is_away(fields: dict[str, Any], expected: dict[str, int]) -> None:

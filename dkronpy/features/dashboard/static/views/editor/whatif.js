@@ -14,8 +14,9 @@ export function ChangedRuns({ before, timing }) {
   if (!asked || data?.asked !== asked) return null; // the form shows what is wrong with a draft
   const days = Math.floor((Date.parse(data.to) - Date.parse(data.from)) / 86400000);
   if (!days) return null;
-  const dependents = data.dependents.filter(({ name }) => name !== before.name).length;
-  return html`<p class="small muted changed-runs" role="status">Next ${days === 1 ? 'day' : `${days} days`}: ${inWords(data.jobs[0])}.
+  const changes = data.shadows ?? data;
+  const dependents = changes.dependents.filter(({ name }) => name !== before.name).length;
+  return html`<p class="small muted changed-runs" role="status">Next ${days === 1 ? 'day' : `${days} days`}${data.shadows && ', if this shadow were cut over'}: ${inWords(changes.jobs[0])}.
     ${dependents > 0 && ` This affects ${dependents} dependent ${dependents === 1 ? 'job' : 'jobs'}.`}</p>`;
 }
 
