@@ -179,9 +179,8 @@ def list_channels(context: CommandContext, _arguments: Namespace) -> None:
     channels = context.client.channels()
     empty = "No channels. Create one: dkron channel set ops --slack URL --default (--help has mail and other services)"
     context.output.print_rows(channels, _LISTING, empty)
-    if context.output.format is OutputFormat.PRETTY:
-        for channel in channels:
-            _print_warnings(context, channel)
+    for channel in channels:
+        _print_warnings(context, channel)
 
 
 def _print_warnings(context: CommandContext, channel: Channel) -> None:
@@ -216,6 +215,8 @@ def show_channel(context: CommandContext, arguments: Namespace) -> None:
         Detail("Not used", channel.get("unused", ""), "yellow"),
         Detail("Notice", _get_kind_notice(channel), "yellow"),
     )
+    if context.output.format is not OutputFormat.PRETTY:
+        _print_warnings(context, channel)
 
 
 def _describe_inputs(channel: Channel) -> Iterator[Detail]:

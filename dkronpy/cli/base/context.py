@@ -153,6 +153,14 @@ class CommandContext:
         """Print one line to standard error, after the program's name and with control characters escaped."""
         self.note(f"dkron: {sanitize(text)}")
 
+    def remark(self, text: str) -> None:
+        """Print a line that explains a table: with the table for people, and to standard error for programs."""
+        if self.output.format is OutputFormat.PRETTY:
+            self.output.print_line(sanitize(text))
+        else:
+            self.output.flush()
+            self.note(sanitize(text))
+
     def note(self, text: str) -> None:
         """Print a message that is not part of the result to standard error."""
         sys.stderr.write(f"{text}\n")

@@ -144,9 +144,8 @@ def _print_result(context: CommandContext, result: dict[str, Any]) -> None:
     ]
     if differences and pretty:
         output.print_line()
-    print_line = output.print_line if pretty else context.note
     for line in lines:
-        print_line(line)
+        context.remark(line)
 
 
 def _limit_differences(differences: list[dict[str, str]]) -> list[dict[str, str]]:

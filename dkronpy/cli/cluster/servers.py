@@ -86,12 +86,13 @@ def show_store(context: CommandContext, _arguments: Namespace) -> ExitCode:
         context.output.print_line(single if store["backend"] == "embedded" else outside)
     else:
         context.output.print_rows(store["members"], listing, "")
-        if context.output.format is OutputFormat.PRETTY:
-            verdict = "The store has no majority." if spare_servers < 0 else f"Servers that may fail: {spare_servers}"
-            context.output.print_line(verdict)
-            for member in store["members"]:  # the table may have shortened the problems
-                if member["problem"] and member["problem"] != "does not answer":
-                    context.output.print_line(sanitize(f"{member['node']}: {member['problem']}"))
+        if spare_servers < 0:
+            context.remark("The store has no majority.")
+        elif context.output.format is OutputFormat.PRETTY:
+            context.output.print_line(f"Servers that may fail: {spare_servers}")
+        for member in store["members"]:  # the table may have shortened the problems
+            if member["problem"] and member["problem"] != "does not answer":
+                context.remark(f"{member['node']}: {member['problem']}")
     return ExitCode.UNREACHABLE if spare_servers is not None and spare_servers < 0 else ExitCode.OK
 
 

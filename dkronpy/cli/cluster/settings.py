@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.files import warn_of_unread_files
-from dkronpy.cli.base.output import Column, Listing, OutputFormat
+from dkronpy.cli.base.output import Column, Listing
 from dkronpy.cli.base.parser import CommandParser, add_pairs, add_repeatable
 
 if TYPE_CHECKING:
@@ -52,7 +52,6 @@ def _print_settings(context: CommandContext, settings: ClusterSettings) -> None:
         context.output.print_data(settings)
         return
     if timezone := settings.get("timezone"):  # servers of 0.2.0 don't send it
-        print_line = context.output.print_line if context.output.format is OutputFormat.PRETTY else context.note
-        print_line(f"Jobs without a time zone run in {timezone}.")
+        context.remark(f"Jobs without a time zone run in {timezone}.")
     variables = [{"name": name, "value": value} for name, value in sorted(settings["env"].items())]
     context.output.print_rows(variables, _LISTING, "No environment variables are set for all runs.")

@@ -125,10 +125,7 @@ def _print_report(context: CommandContext, plans: Sequence[ImportPlan], *, comma
     elif output.format is OutputFormat.TABULAR:
         keys = "name action executions schedule" + (" command" if commands else "")
         output.print_rows(map(_summarize, plans), Listing(keys=keys), "")
-        for plan in plans:  # the table has no column for changes, but the user must act on this kind
-            for change in plan.job.changes:
-                if change.kind == "missing":
-                    context.warn(f"warning: {plan.job.name}: {change.text}")
+        _warn_of_differences(context, plans)
     else:
         shared = _find_common_changes(plans)
         for change in shared:
@@ -146,6 +143,22 @@ def _print_report(context: CommandContext, plans: Sequence[ImportPlan], *, comma
         for message in (plan.problem, *plan.left_out):
             if message:
                 context.warn(f"{plan.job.name}: {message}")
+
+
+def _warn_of_differences(context: CommandContext, plans: Sequence[ImportPlan]) -> None:
+    """Print what works differently to standard error, because the table has no column for it."""
+    context.output.flush()
+    shared = _find_common_changes(plans)
+    for change in shared:
+        context.warn(f"warning: all jobs: {change.text}")
+    for plan in plans:
+        texts = [change.text for change in plan.job.changes if change not in shared]
+        if plan.fires is not None and plan.job.source_fires is not None:
+            before, after = (", ".join(fire["local"] for fire in fires) or "none" for fires in plan.fires)
+            if before != after:
+                texts.append(f"its next fires differ. In {plan.job.origin}: {before}. Here: {after}")
+        for text in texts:
+            context.warn(f"warning: {plan.job.name}: {text}")
 
 
 def _summarize(plan: ImportPlan) -> dict[str, Any]:

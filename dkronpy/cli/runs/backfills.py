@@ -53,15 +53,21 @@ def start_backfill(context: CommandContext, arguments: Namespace) -> None:
     response = context.client.ask_backfill(arguments.name, request)
     if context.output.format is OutputFormat.TABULAR:
         context.output.print_rows(({"fire": fire} for fire in response["fires"]), Listing(keys="fire"), "")
+        for line in _describe_left_out(response):
+            context.remark(line)
     else:
         context.output.print_result(response, _summarize(arguments.name, response, dry=arguments.dry_run))
     if warning := response.get("warning"):
         context.note(f"dkron: warning: {warning}")
 
 
+def _describe_left_out(backfill: BackfillAnswer) -> list[str]:
+    return [f"{number} left out: {reason.replace('_', ' ')}" for reason, number in backfill["left_out"].items()]
+
+
 def _summarize(name: str, backfill: BackfillAnswer, *, dry: bool) -> str:
     fires = backfill["fires"]
-    left_out = [f"{number} left out: {reason.replace('_', ' ')}" for reason, number in backfill["left_out"].items()]
+    left_out = _describe_left_out(backfill)
     if not fires:
         return "\n".join([f"No fires of {name} to run.", *left_out])
     head = f"{pluralize(len(fires), 'fire')} of {name} {'would' if dry else 'will'} run"

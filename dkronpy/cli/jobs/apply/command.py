@@ -135,16 +135,18 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
 def _print_dry_run(
     context: CommandContext, jobs: Sequence[FileDocument], plans: Sequence[PlannedChange], rows: Sequence[Any]
 ) -> None:
-    """Print the changes to the definitions, and to the runs. The tabular format has no place for the latter."""
-    response = None if context.output.format is OutputFormat.TABULAR else _fetch_run_changes(context, jobs, plans, rows)
+    """Print the changes to the definitions, and to the runs. A table only gets a summary of these, as a note."""
+    from dkronpy.cli.jobs.whatif_report import print_report, summarize_report
+
+    response = _fetch_run_changes(context, jobs, plans, rows)
     runs = {job["name"]: {"runs": job} for job in response["jobs"]} if response else {}
     rows = [*(plan.to_row() for plan in plans), *(row | runs.get(row["name"], {}) for row in rows)]
     print_changes(context, rows, detailed=True)
     if response and context.output.format is OutputFormat.PRETTY:
-        from dkronpy.cli.jobs.whatif_report import print_report
-
         context.output.print_line()
         print_report(context, response)
+    elif response and context.output.format is OutputFormat.TABULAR:
+        context.note(summarize_report(response))
 
 
 def _fetch_run_changes(
@@ -160,9 +162,10 @@ def _fetch_run_changes(
     }
     if not any(request.values()):
         return None
+    if context.output.format is not OutputFormat.PRETTY:
+        request["busiest"] = 0  # The other formats have no place for the busiest minutes.
     try:
-        # JSON and YAML output has no place for the busiest minutes, so the server need not count them.
-        return context.client.what_if(request | ({"busiest": 0} if context.output.format.is_structured else {}))
+        return context.client.what_if(request)
     except Refused as error:
         why = f"{context.client.url} runs an older version" if isinstance(error, NotFound) else error
         context.warn(f"the changes to the next month's runs are not shown: {why}")

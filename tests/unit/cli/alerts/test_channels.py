@@ -108,8 +108,8 @@ def test_a_channel_that_nothing_uses_says_so(dkron: Dkron, server: FakeServer) -
     server.on("PUT", "/v1/channels/ops", unused)
     server.on("GET", "/v1/channels/ops", unused)
     server.on("GET", "/v1/channels", [unused])
-    for command in (("set", "ops", "--limit", "5"), ("list",)):
-        result = dkron("channel", *command, "--format", "pretty")
+    for command in (("set", "ops", "--limit", "5"), ("list", "--format", "pretty"), ("list",), ("show", "ops")):
+        result = dkron("channel", *command)
         assert result.code == 0
         assert mentions(result.err, "channel ops…not used…no job names it")
     shown = dkron("channel", "show", "ops", "--format", "pretty").out

@@ -65,6 +65,23 @@ def test_questions_without_a_file(dkron: Dkron, client: Client) -> None:
     assert changes(dkron, "--delete", "calendar/freeze", "--on", "2030-01-01")["sync"] == {"added": 1}
 
 
+def test_changes_to_a_shadow(dkron: Dkron, client: Client) -> None:
+    add(client, "backup", schedule="0 2 * * *", shadow=True)
+    question = ("whatif", "--job", "backup", "--schedule", "0 3 * * *", "--on", "sunday")
+    for form in ("--format=pretty", "--markdown"):
+        out = " ".join(dkron(*question, form).out.split())
+        assert "no run changes" not in out
+        assert mentions(out, "1 shadow would change…backup…1 moves 1h later")
+    assert mentions(dkron(*question).err, "shadow backup: 1 moves 1h later")
+
+
+@pytest.mark.usefixtures("jobs")
+def test_a_dry_run_sums_up_the_runs_without_a_terminal(dkron: Dkron, file: str) -> None:
+    result = dkron("apply", file, "--dry-run")
+    assert result.out.startswith("name\taction\tfields\n")
+    assert mentions(result.err, "the runs of 2 jobs change")
+
+
 @pytest.mark.usefixtures("jobs")
 def test_long_tables_are_cut(dkron: Dkron, file: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(whatif_report, "MAX_ROWS", 1)
