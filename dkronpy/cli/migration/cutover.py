@@ -84,14 +84,20 @@ def run_cutover(context: CommandContext, arguments: Namespace) -> ExitCode:
                 raise
             context.warn(str(error))
     refused = len(moves) < len(names) - (len(dependent) if arguments.done or arguments.cancel else 0)
+    begun = [name for name, move in moves.items() if move["side"] == direction.pending_side]
     if not (arguments.by_hand or arguments.cancel):
         _wait(context, direction, moves, dependent, arguments.timeout)
     shown = [moves[name] for name in names if name in moves]
     if shown:
         context.output.print_rows(shown, _LISTING, "")
     _print_next_steps(context, direction, shown)
+    for name in (move["job_name"] for move in shown if move["side"] == direction.side):
+        if jobs[name].get("disabled") and not arguments.cancel:
+            context.warn(f"warning: {name} is disabled here, so no side runs it until you enable it")
     reached = arguments.by_hand or arguments.cancel or all(move["side"] == direction.side for move in shown)
-    return ExitCode.OK if reached and not refused else ExitCode.FAILED
+    # A shadow is on the old scheduler's side even if its counterpart could not be resumed.
+    called_off = any(moves[name]["failure"] for name in begun)
+    return ExitCode.OK if reached and not (refused or called_off) else ExitCode.FAILED
 
 
 def _choose_request(context: CommandContext, arguments: Namespace) -> Callable[[str], Move]:

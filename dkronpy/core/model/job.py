@@ -154,6 +154,8 @@ class CutoverMarker(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether it is still unknown which scheduler runs the fires. They wait until a later revision settles that."""
     elsewhere: tuple[str, ...] = ()
     """The nodes on which the other scheduler runs these fires."""
+    would_overlap: bool = False
+    """Whether these fires are skipped, because their late runs could overlap with the other scheduler's next run."""
 
 
 class Job(Document, frozen=True, gc=False, omit_defaults=True):

@@ -73,6 +73,9 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
                 add_run(scheduler, step, [outcome])
     elif decision.reason is not None:
         _skip(scheduler, step, template, Blocker(decision.reason, decision.obstacle))
+    elif job.handover is not None and job.handover.would_overlap and decision.trigger is Trigger.SCHEDULE:
+        detail = "the job was given back, and this late run could have overlapped with the old scheduler's next one"
+        _skip(scheduler, step, template, Blocker(Reason.OVERLAP, detail))
     elif job.handover is not None and job.handover.elsewhere:
         _start_during_cutover(scheduler, step, job, template, job.handover.elsewhere)
     else:

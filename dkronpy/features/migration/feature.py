@@ -39,7 +39,7 @@ class MigrationFeature(Feature):
         self.rpc_handlers[REFRESH_PATH] = self.service.handler()
 
     def routes(self, context: ApiContext) -> Iterable[Resource]:
-        yield CutoverRoutes(context, self.migrations)
+        yield CutoverRoutes(context, self.migrations, self.comparisons, self.service.refresh)
         yield ComparisonRoutes(context, self.comparisons, self.service.refresh)
         yield CrontabRoutes(context)
 

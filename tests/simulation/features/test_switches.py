@@ -40,7 +40,7 @@ class Moving(World):
         self.store.edits["a"] += edits
         self._watched(lambda scheduler: scheduler.inbox.edits.extend(("a", edit) for edit in edits))
 
-    def switch(self, *, outage: int, called_off: bool = False) -> None:
+    def switch(self, *, outage: int, called_off: bool = False, exclusive_for: int = 0) -> None:
         job = cutover_rules.build_waiting_revision(self.store.jobs["a"], self.now)
         self.write(job)
         while (since := cutover_rules.waiting_since(job, self.store.states.get("a", JobState()))) is None:
@@ -59,7 +59,7 @@ class Moving(World):
             )
             self.now += outage * SECOND
         self.wait(1)
-        self.write(*cutover_rules.build_final_revisions(job, cuts, self.now))
+        self.write(*cutover_rules.build_final_revisions(job, cuts, self.now, exclusive_for))
 
     def check(self) -> None:
         end = self.now // SECOND
@@ -97,6 +97,24 @@ def test_a_queue_sends_no_fire_to_a_machine_that_has_run_it(seed: int) -> None:
         world.wait(3)
         world.switch(outage=2)
     world.check()
+
+
+def test_fires_that_could_overlap_with_the_old_scheduler_are_recorded_as_skipped() -> None:
+    world = Moving(1, concurrency=Concurrency.FORBID)
+    world.faults, world.lag = False, 0
+    world.switch(outage=0, exclusive_for=SECOND)
+    world.wait(5)
+    (node,) = world.nodes.values()
+    started = set(node.starts)
+    rollback = world.now // SECOND
+    world.switch(outage=4, exclusive_for=SECOND)
+    world.take_lead()
+    world.wait(10)
+    assert started
+    assert {key for key in node.starts if key[1] // SECOND > rollback} == set()
+    skipped = [each for each in world.history.values() if each.reason == Reason.OVERLAP]
+    ran_there = {second for second, _ in world.ran_there if second > rollback}
+    assert sum(each.count for each in skipped) == min(ran_there) - rollback - 1 > 0
 
 
 def test_a_shadow_records_where_it_would_have_run() -> None:

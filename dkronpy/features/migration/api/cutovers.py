@@ -3,26 +3,35 @@ old scheduler. Until its cutover, the job here is a shadow, whose fires start no
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Annotated
 
 import msgspec
 from aiohttp.web import Request
+from msgspec.structs import replace
 
-from dkronpy.api.base.access import author_of
+from dkronpy.api.base.access import FORBIDDEN_HEADERS, author_of, caller
 from dkronpy.api.base.context import ApiHooks
 from dkronpy.api.base.parameters import InBody, WritableJob
 from dkronpy.api.base.responses import HttpError, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
-from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.auth.roles import Permission, find_refusals
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Time
+from dkronpy.features.migration.compare.assessment import runs_nowhere
 from dkronpy.features.migration.model.migration import Counterpart, Migration, OldScheduler
-from dkronpy.features.migration.store.migrations import MigrationWriter, get_migration, migrating_jobs, root_ancestors
+from dkronpy.features.migration.store.comparisons import ComparisonStore
+from dkronpy.features.migration.store.migrations import (
+    MigrationWriter,
+    get_migration,
+    is_rolling_back,
+    migrating_jobs,
+    root_ancestors,
+)
 from dkronpy.storage.catalog.mirror import Mirror
 
 
@@ -72,7 +81,7 @@ class MoveSchema(msgspec.Struct, frozen=True):
 def side_of(job: Job, migration: Migration | None) -> MigrationSide:
     if migration is None or migration.switch is None:
         return MigrationSide.THERE if job.shadow else MigrationSide.HERE
-    return MigrationSide.CUTTING_OVER if job.shadow else MigrationSide.ROLLING_BACK
+    return MigrationSide.ROLLING_BACK if is_rolling_back(job, migration.switch) else MigrationSide.CUTTING_OVER
 
 
 def describe_migration(job: Job, migration: Migration) -> MoveSchema:
@@ -92,6 +101,9 @@ def describe_migration(job: Job, migration: Migration) -> MoveSchema:
 @dataclass(eq=False, repr=False)
 class CutoverRoutes(ContextResource, tag="jobs"):
     _migrations: MigrationWriter
+    _comparisons: ComparisonStore
+    _refresh: Callable[[], Awaitable[str]]
+    """Has the leader poll the old schedulers."""
 
     @route("GET /v1/moves", Permission.VIEW)
     async def moves(self, request: Request) -> list[MoveSchema]:
@@ -123,6 +135,8 @@ class CutoverRoutes(ContextResource, tag="jobs"):
     async def give_back(self, request: Request, job: WritableJob, body: _CutoverBody) -> MoveSchema:
         """Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
 
+        For a shadow, this resumes the job at its old scheduler if it is stopped there.
+
         202: The request is stored. `GET /v1/moves` shows its progress."""
         return await self._request_cutover(request, job, body.by_hand, shadow=True)
 
@@ -147,7 +161,13 @@ class CutoverRoutes(ContextResource, tag="jobs"):
 
     async def _request_cutover(self, request: Request, job: Job, by_hand: bool, *, shadow: bool) -> MoveSchema:
         """Request a cutover, or with `shadow` a rollback. A dependent job only follows its ancestors."""
-        if not job.parents or get_migration(self._mirror, job.name) is None:
+        migration = get_migration(self._mirror, job.name)
+        if not job.parents or migration is None:
+            if migration is not None and not by_hand:
+                _require_old_user(request, job, migration)
+                if shadow and await self._runs_nowhere(job, migration):
+                    await self._migrations.request_resumption(job.name, by=author_of(request))
+                    return self._describe(job.name)
             await self._migrations.request_cutover(job.name, shadow=shadow, by=author_of(request), by_hand=by_hand)
             return self._describe(job.name)
         for root in root_ancestors(self._mirror, job):
@@ -157,12 +177,33 @@ class CutoverRoutes(ContextResource, tag="jobs"):
                 raise HttpError(409, f"job {job.name!r} runs after {named}, and moves with it: switch that one")
         return self._describe(job.name)
 
+    async def _runs_nowhere(self, job: Job, migration: Migration) -> bool:
+        if not job.shadow:
+            return False
+        if not (records := await self._comparisons.read_records([job.name])):  # the job has just been imported
+            await self._refresh()
+            records = await self._comparisons.read_records([job.name])
+        return any(runs_nowhere(job, migration, record) for record in records.values())
+
     def _describe(self, name: str) -> MoveSchema:
         job = self._context.require_job(name).value
         migration = get_migration(self._mirror, name)
         if migration is None:
             raise HttpError(409, f"job {name!r} no longer has an old scheduler")
         return describe_migration(job, migration)
+
+
+def _require_old_user(request: Request, job: Job, migration: Migration) -> None:
+    """Raise HttpError 403 unless the caller may run commands as the user of the job's counterpart. The job's own user
+    proves nothing, because its editors can change that."""
+    user = migration.counterpart.user or migration.user
+    if user is None:
+        return
+    old_job = replace(job, executor="shell", executor_config={"command": "true", "su": user})
+    if find_refusals(caller(request).access, job, old_job):
+        who = f"the user {user!r}" if user else "its own user"
+        text = f"the old scheduler runs job {job.name!r} as {who}, and your roles don't allow commands as that user"
+        raise HttpError(403, f"{text}: ask an administrator to switch it", headers=FORBIDDEN_HEADERS)
 
 
 class MigrationHooks(ApiHooks):

@@ -126,6 +126,9 @@ def assess(
     else:
         status = ComparisonStatus.GREEN
         summary = f"Has agreed for {_format_span(agreed)}."
+    if runs_nowhere(job, migration, record):
+        status = ComparisonStatus.DIFFERS
+        summary = _RUNS_NOWHERE_MESSAGE
     counts = sum_counts(machines.values(), migration.cut)
     return Assessment(status, summary, mismatch, agreed, counts, notes, machines, mismatches)
 
@@ -232,10 +235,23 @@ def _compare_machines(machines: _Machines, unobserved: Sequence[str], stand_ins:
     return None
 
 
-# ---- Detects that the old scheduler still runs a job after the cutover.
+# ---- Detects that neither side runs a job, or that both do.
 
+_RUNS_NOWHERE_MESSAGE: Final = (
+    "Nothing runs it, because it is stopped there and a shadow here: use dkron give-back or dkron cut-over."
+)
 _MAX_RUN_GAP_NS: Final = 25 * HOUR
 """Runs that lie further apart say nothing about when the next one comes."""
+
+
+def runs_nowhere(job: Job, migration: Migration, record: model.ComparisonRecord) -> bool:
+    """Whether the job is a shadow although its old scheduler has stopped it, on any machine. That happens if a job is
+    cut over, deleted and imported again."""
+    if not job.shadow or job.disabled or migration.switch is not None:
+        return False
+    # What was seen before the newest cutover says nothing.
+    machines = _drop_stale_machines(record.lanes).values()
+    return any(machine.stopped and machine.until > migration.cut for machine in machines)
 
 
 def runs_twice(job: Job, migration: Migration, record: model.ComparisonRecord, now: TimeNs) -> bool:

@@ -46,6 +46,7 @@ def accept_observation(record: ComparisonRecord, observation: Observation, now: 
         return False
     machine.problem = ""
     machine.absent = observation.absent
+    machine.stopped = observation.stopped
     machine.copied = from_file
     machine.present = machine.present or not observation.absent
     machine.timezone = observation.timezone[:_MAX_TEXT_CHARS] or machine.timezone

@@ -16,7 +16,13 @@ from dkronpy.features.migration.cutover.driver_client import SendDriverRequest, 
 from dkronpy.features.migration.kinds import MIGRATIONS
 from dkronpy.features.migration.model import cutover_rules
 from dkronpy.features.migration.model import migration as model
-from dkronpy.features.migration.store.migrations import MigrationWriter, migrating_jobs, root_ancestors
+from dkronpy.features.migration.store.migrations import (
+    MigrationWriter,
+    chain_of,
+    is_rolling_back,
+    migrating_jobs,
+    root_ancestors,
+)
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.job_names import ancestors_of, state_of, unfinished_executions
 from dkronpy.storage.catalog.mirror import RecordChange
@@ -93,7 +99,10 @@ class CutoverCoordinator:
         nodes = nodes_to_ask(job, migration.counterpart, members)
         paused = mirror.pause is not None and mirror.pause.value.is_active
         usable = [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
-        in_flight = self._has_run_in_flight(job.name)
+        if is_rolling_back(job, migration.switch) and job.shadow and nodes:  # no fire has to wait for this
+            subject = model.MigratingJob(job, migration.counterpart, migration.since)
+            return _Batch(model.DriverOperation.RESUME, tuple(nodes)), subject
+        in_flight = any(self._has_run_in_flight(step.name) for step in chain_of(mirror, job) if not step.may_overlap)
         if refused := cutover_rules.find_refusal_reason(job, usable, paused=paused):
             await _try_write(self._writer.cancel_cutover(job, refused))
         elif job.disabled and not job.shadow:  # a disabled job stays stopped in the old scheduler
@@ -115,7 +124,8 @@ class CutoverCoordinator:
         since = cutover_rules.waiting_since(job, state_of(self._mirror, job.name))
         if since is None or self._now() < since + cutover_rules.MAX_CLOCK_SKEW_NS:
             return None
-        if self._has_run_in_flight(job.name) and not job.may_overlap:
+        chain = chain_of(self._mirror, job)
+        if not all(step.may_overlap for step in chain) and any(self._has_run_in_flight(step.name) for step in chain):
             await _try_write(self._writer.record_wait_reason(job, "its last run here is still in flight"))
             return None
         operation = model.DriverOperation.STOP if job.shadow else model.DriverOperation.RESUME
@@ -151,7 +161,9 @@ class CutoverCoordinator:
             for node, response in zip(batch.nodes, await asyncio.gather(*map(self._send, requests)), strict=True):
                 for result in response.switched:
                     results[result.job][node] = result
-            ended = await asyncio.gather(*(self._apply_results(each, results[each.job.name]) for each in subjects))
+            ended = await asyncio.gather(
+                *(self._apply_results(batch.operation, each, results[each.job.name]) for each in subjects)
+            )
             self._busy.difference_update(s.job.name for s, done in zip(subjects, ended, strict=True) if done)
             subjects = [subject for subject, done in zip(subjects, ended, strict=True) if not done]
             if subjects:
@@ -159,7 +171,9 @@ class CutoverCoordinator:
         finally:
             self._busy.difference_update(subject.job.name for subject in subjects)
 
-    async def _apply_results(self, subject: model.MigratingJob, results: dict[str, model.CutoverResult]) -> bool:
+    async def _apply_results(
+        self, operation: model.DriverOperation, subject: model.MigratingJob, results: dict[str, model.CutoverResult]
+    ) -> bool:
         """Take the step that the nodes' results allow. Return False if the request must be repeated."""
         job = subject.job
         combined = cutover_rules.combine_results(results, begun=subject.job.awaits_cutover)
@@ -169,7 +183,7 @@ class CutoverCoordinator:
         if combined.waiting:
             await _try_write(self._writer.record_wait_reason(job, combined.waiting))
             return False
-        if not job.awaits_cutover:
+        if operation in (model.DriverOperation.CHECK_STOP, model.DriverOperation.CHECK_RESUME):
             return await _try_write(self._writer.begin_cutover(job, list(combined.cutover_times)))
         # This cluster has already decided the fires up to `since`, so the cutover can't lie before that time.
         cutover_times = {node: max(cut, subject.since) for node, cut in combined.cutover_times.items()}

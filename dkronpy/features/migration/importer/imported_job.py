@@ -66,6 +66,8 @@ class ImportedJob:
     """The number of executions that aren't in `executions`, but are uploaded separately once the job exists."""
     former_config: Json | None = None
     """The `executor_config` that an earlier release wrote for the same source. An existing job keeps it."""
+    was_cut_over: bool = False
+    """Whether the source shows that a cutover has stopped the job there."""
     counterpart: Counterpart | None = None
     """Identifies the job in its old scheduler, for comparing their runs; None if that scheduler can't be observed."""
 

@@ -34,6 +34,8 @@ class ShadowAssigner:
             return job
         document = {**job.document, **self._shadow_fields(job)}
         counterpart = None
+        if job.was_cut_over and job.name not in self._stored and (self._shadow or document.get("disabled")):
+            job = job.with_change(ChangeKind.MEANING, _describe_stopped_job(job.name, document))
         if self._shadow and document.get("shadow"):
             if job.counterpart is None:
                 text = "the cluster can't watch what the old scheduler does"
@@ -51,6 +53,13 @@ class ShadowAssigner:
             # The source only shows the job as disabled because the cutover has stopped it there.
             return {"shadow": False, "disabled": stored["disabled"]}
         return {"shadow": stored.get("shadow", False)}
+
+
+def _describe_stopped_job(name: str, document: Json) -> str:
+    steps = [f"dkron job enable {name}"] if document.get("disabled") else []
+    if document.get("shadow"):
+        steps.append(f"dkron cut-over {name} or dkron give-back {name}")
+    return f"an earlier cutover has stopped it at the source, so nothing runs it: use {', and then '.join(steps)}"
 
 
 def _is_only_recorded(stored: Job, job: ImportedJob) -> bool:

@@ -186,6 +186,8 @@ class MachineComparison(msgspec.Struct, omit_defaults=True):
     timezone: str = ""
     absent: bool = False
     """Whether the old scheduler lacked the job at the last observation."""
+    stopped: bool = False
+    """Whether the old scheduler had the job at the last observation, but did not run it any more."""
     present: bool = False
     """Whether this scheduler has ever had the job."""
     copied: bool = False

@@ -6,7 +6,7 @@ Finally, backdated revisions assign the waiting fires to their sides. `Job.shado
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -17,7 +17,8 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
 from dkronpy.core.planner.timing.backlog import first_fire_between
-from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.core.planner.timing.fires import count_fires, readable_schedule
+from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs
 from dkronpy.features.migration.model.migration import CutoverResult
 
 MAX_CLOCK_SKEW_NS: Final = 2 * SECOND
@@ -28,6 +29,8 @@ MIN_CATCHUP_WINDOW_NS: Final = 86_400 * SECOND
 """A fire that has waited for a cutover still runs this late, even if the job's catch-up window is shorter."""
 MAX_JOB_BYTES: Final = 60_000
 """Larger jobs can't be cut over, because one commit must hold several revisions of the job."""
+UNKNOWN_DURATION_NS: Final = 10 * MINUTE
+"""How long a job without a successful run is assumed to take."""
 
 # ---- Before the fires wait.
 
@@ -46,8 +49,9 @@ def find_refusal_reason(job: Job, nodes: Sequence[Member], *, paused: bool) -> s
 
 
 def find_postponement_reason(job: Job, now: TimeNs, *, in_flight: bool) -> str:
-    """Return why this is a bad moment for a cutover, or "". `in_flight` says whether a run is in flight here."""
-    if in_flight and not job.may_overlap:
+    """Return why this is a bad moment for a cutover, or "". `in_flight` says whether the job or a dependent has a run
+    in flight here that must not overlap."""
+    if in_flight:
         return "a run is in flight here, and the job does not allow overlap"
     fire = first_fire_between(job, now, now + MIN_TIME_TO_NEXT_FIRE_NS)
     # Waiting only helps if a longer pause follows. A job that fires every few seconds would be postponed for ever.
@@ -106,31 +110,55 @@ def _summarize_reasons(by_node: Mapping[str, str]) -> str:
 # ---- Afterwards.
 
 
-def build_final_revisions(job: Job, cutover_times: Mapping[str, TimeNs], now: TimeNs) -> list[Job]:
+def estimate_duration(states: Iterable[JobState]) -> DurationNs:
+    """Return a generous estimate of how long one run of a chain takes, given the states of its jobs."""
+    return sum(2 * max(state.durations) if state.durations else UNKNOWN_DURATION_NS for state in states)
+
+
+def build_final_revisions(
+    job: Job, cutover_times: Mapping[str, TimeNs], now: TimeNs, exclusive_for: DurationNs = 0
+) -> list[Job]:
     """Return the revisions that end a cutover, oldest first. `cutover_times` are by node, and none may be later than
-    `now`. If there are none, the cutover is cancelled and the job stays on its side."""
+    `now`. If there are none, the cutover is cancelled and the job stays on its side. `exclusive_for` is how long one
+    run takes if the job's runs must not overlap."""
     plain = replace(job, handover=None)
     # Revisions need distinct times, and `job.since + 1` is reserved for the first backdated one.
     last = replace(plain, shadow=job.shadow != bool(cutover_times), since=max(now, job.since + 2))
     if not job.awaits_cutover:
         return [last]
     starts = sorted({job.since + 1, *(time for time in cutover_times.values() if job.since < time < last.since)})
+    is_rollback = last.shadow and not job.shadow
+    would_overlap = is_rollback and _would_overlap(plain, cutover_times.values(), now, exclusive_for)
     backdated = [
-        _build_backdated_revision(plain, start, cutover_times)
+        _build_backdated_revision(plain, start, cutover_times, would_overlap=would_overlap)
         for start, end in zip(starts, [*starts[1:], last.since], strict=True)
         if first_fire_between(plain, start, end + 1) is not None
     ]
     return [*backdated, last]
 
 
-def _build_backdated_revision(job: Job, start: TimeNs, cutover_times: Mapping[str, TimeNs]) -> Job:
+def _would_overlap(job: Job, cutover_times: Collection[TimeNs], now: TimeNs, exclusive_for: DurationNs) -> bool:
+    """Whether the fires that have waited for a rollback could still be running when the old scheduler starts the job.
+    Neither side can hold back the other's runs."""
+    if not exclusive_for or (schedule := readable_schedule(job)) is None:
+        return False
+    late_runs = count_fires(job, schedule, job.since, max(cutover_times))
+    if job.catchup.policy is CatchupPolicy.LATEST:
+        late_runs = min(late_runs, 1)
+    end = now + MIN_TIME_TO_NEXT_FIRE_NS + late_runs * exclusive_for
+    return first_fire_between(job, min(cutover_times), end) is not None
+
+
+def _build_backdated_revision(
+    job: Job, start: TimeNs, cutover_times: Mapping[str, TimeNs], *, would_overlap: bool
+) -> Job:
     """Return the revision for the fires between `start` and the next cutover time."""
     # The cutover has delayed these fires and releases them all at once, so they may start late and queue up.
     policy = CatchupPolicy.ALL if job.catchup.policy is CatchupPolicy.NONE else job.catchup.policy
     late = replace(
         job,
         since=start,
-        handover=CutoverMarker(),
+        handover=CutoverMarker(would_overlap=would_overlap),
         catchup=Catchup(max(job.catchup.window, MIN_CATCHUP_WINDOW_NS), policy),
         concurrency=Concurrency.ALLOW if job.may_overlap else Concurrency.QUEUE,
     )
@@ -138,4 +166,4 @@ def _build_backdated_revision(job: Job, start: TimeNs, cutover_times: Mapping[st
     if not switched or len(switched) == len(cutover_times):
         return replace(late, shadow=job.shadow != bool(switched))
     elsewhere = tuple(sorted(cutover_times.keys() - switched if job.shadow else switched))
-    return replace(late, shadow=False, handover=CutoverMarker(elsewhere=elsewhere))
+    return replace(late, shadow=False, handover=CutoverMarker(elsewhere=elsewhere, would_overlap=would_overlap))

@@ -80,6 +80,8 @@ class Cutover(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The nodes that must stop or resume the old job. The list is fixed when the job's fires begin to wait."""
     waiting: str = ""
     """The reason why the cutover has not ended yet."""
+    resume_only: bool = False
+    """Whether the job is a shadow already, and only its stopped counterpart has to be resumed. No fires wait."""
 
 
 class Migration(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -92,6 +94,9 @@ class Migration(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The newest cutover time; 0 if the job was never cut over."""
     failure: str = ""
     """The reason why the newest cutover was cancelled."""
+    user: str | None = None
+    """The job's `su` when an administrator linked it to its counterpart; None if it ran no command, or if an earlier
+    release has linked it. Later edits don't change whose job the counterpart is."""
 
 
 # ---- What an old scheduler did.
@@ -133,6 +138,8 @@ class Observation(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether this scheduler doesn't have the job, neither active nor stopped."""
     problem: str = ""
     """Why the scheduler's records can't be read, and what helps."""
+    stopped: bool = False
+    """Whether this scheduler has the job, but doesn't run it any more."""
 
     def on_node(self, node: str) -> Observation:
         """Return the observation and its runs under this name for their machine."""
@@ -162,11 +169,13 @@ class MigratingJob(msgspec.Struct, frozen=True):
     dependents: tuple[MigratingJob, ...] = ()
     """The jobs that run after it here, if its old scheduler has dependent jobs."""
 
-    def observation(self, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timezone: str = "") -> Observation:
+    def observation(
+        self, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timezone: str = "", *, stopped: bool = False
+    ) -> Observation:
         """Return the requested part of the runs, given that the old scheduler's records cover (since, until]."""
         since = max(self.since, since)
         within = sorted((run for run in runs if since < run.started <= until), key=lambda run: run.started)
-        return Observation(self.job.name, since, max(since, until), tuple(within), timezone=timezone)
+        return Observation(self.job.name, since, max(since, until), tuple(within), timezone=timezone, stopped=stopped)
 
 
 class DriverRequest(msgspec.Struct, frozen=True):

@@ -11,12 +11,17 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.job import Job
+from dkronpy.core.planner.chains import find_steps
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
-from dkronpy.features.migration.model.cutover_rules import build_final_revisions, build_waiting_revision
+from dkronpy.features.migration.model.cutover_rules import (
+    build_final_revisions,
+    build_waiting_revision,
+    estimate_duration,
+)
 from dkronpy.features.migration.model.migration import Counterpart, Cutover, Migration
 from dkronpy.storage.catalog import writing
-from dkronpy.storage.catalog.job_names import ancestors_of
+from dkronpy.storage.catalog.job_names import ancestors_of, state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.store.contract import Delete, Operation, Put
@@ -43,13 +48,18 @@ def root_ancestors(mirror: Mirror, job: Job) -> list[Job]:
     return [ancestor for ancestor in ancestors_of(mirror, job) if not ancestor.parents]
 
 
+def chain_of(mirror: Mirror, job: Job) -> list[Job]:
+    """Return the job and all jobs that run after it, which move with it."""
+    return [mirror.jobs[name].value for name in find_steps(job.name, mirror.dependents)]
+
+
 class MigrationWriteHooks(writing.WriteHooks):
     def check_edit(self, mirror: Mirror, old: Job, new: Job | None) -> None:
         """Reject an edit or a deletion that would let the job run on both sides or on neither."""
         if (migration := get_migration(mirror, old.name)) is None:
             return
         if old.awaits_cutover and migration.switch is not None:
-            raise _cutover_in_progress_error(old)
+            raise _cutover_in_progress_error(old, migration)
         if new is not None and new.name != old.name:
             fix = f"run dkron compare --forget {old.name} first"
             raise writing.WrongSchedulerError("name", f"job {old.name!r} is still tied to its old scheduler: {fix}")
@@ -62,8 +72,13 @@ class MigrationWriteHooks(writing.WriteHooks):
             raise writing.WrongSchedulerError("shadow", f"{text}. {fix}")
 
 
-def _cutover_in_progress_error(job: Job) -> writing.WrongSchedulerError:
-    command = f"dkron {'cut-over' if job.shadow else 'give-back'} {job.name}"
+def is_rolling_back(job: Job, cutover: Cutover | None) -> bool:
+    """Whether the job's cutover leads to the old scheduler."""
+    return not job.shadow or (cutover is not None and cutover.resume_only)
+
+
+def _cutover_in_progress_error(job: Job, migration: Migration) -> writing.WrongSchedulerError:
+    command = f"dkron {'give-back' if is_rolling_back(job, migration.switch) else 'cut-over'} {job.name}"
     return writing.WrongSchedulerError("", f"job {job.name!r} is being switched: {command} waits until that is done")
 
 
@@ -77,10 +92,11 @@ class MigrationWriter(writing.Writer):
             if old is not None and old.counterpart == counterpart:
                 return old
             if old is not None and old.switch is not None:
-                raise _cutover_in_progress_error(job)
+                raise _cutover_in_progress_error(job, old)
             if counterpart is None:
                 return None
-            return Migration(counterpart, max(self._now(), job.created), cut=0 if old is None else old.cut)
+            user = job.executor_config.get("su", "") if job.executor == "shell" else None
+            return Migration(counterpart, max(self._now(), job.created), cut=0 if old is None else old.cut, user=user)
 
         def audit(_old: Migration | None, _new: Migration | None) -> Put:
             return self._audit(by, AuditAction.CHANGED, ObjectKind.JOB, name, detail="counterpart")
@@ -96,9 +112,9 @@ class MigrationWriter(writing.Writer):
         and the user completes the cutover instead of the leader."""
 
         def change(job: Job, migration: Migration) -> _Update:
+            if migration.switch is not None and is_rolling_back(job, migration.switch) != shadow:
+                raise _cutover_in_progress_error(job, migration)
             if job.shadow == shadow:
-                if migration.switch is not None:
-                    raise _cutover_in_progress_error(job)
                 if not shadow and not migration.cut:
                     fix = "to keep only this one, stop it there"
                     raise writing.WrongSchedulerError("", f"job {name!r} runs on both sides: {fix}")
@@ -110,6 +126,16 @@ class MigrationWriter(writing.Writer):
                 return (), replace(migration, switch=cutover, failure="")
             edits = () if job.awaits_cutover else (build_waiting_revision(job, self._now()),)
             return edits, replace(migration, switch=replace(cutover, by_hand=True, waiting=""), failure="")
+
+        await self._change(name, change, by)
+
+    async def request_resumption(self, name: str, *, by: str) -> None:
+        """Request that the old scheduler resumes a shadow's stopped counterpart."""
+
+        def change(job: Job, migration: Migration) -> _Update:
+            if not job.shadow or migration.switch is not None:
+                raise _cutover_in_progress_error(job, migration)
+            return (), replace(migration, switch=Cutover(self._now(), by, resume_only=True), failure="")
 
         await self._change(name, change, by)
 
@@ -183,7 +209,14 @@ class MigrationWriter(writing.Writer):
 
     def _end_cutover(self, job: Job, migration: Migration, cutover_times: Mapping[str, TimeNs]) -> _Update:
         latest = max(cutover_times.values(), default=migration.cut)
-        return build_final_revisions(job, cutover_times, self._now()), replace(migration, switch=None, cut=latest)
+        if migration.switch is not None and migration.switch.resume_only:
+            return (), replace(migration, switch=None, cut=self._now())
+        chain = chain_of(self._mirror, job)
+        exclusive_for = 0
+        if not all(step.may_overlap for step in chain):
+            exclusive_for = estimate_duration(state_of(self._mirror, step.name) for step in chain)
+        revisions = build_final_revisions(job, cutover_times, self._now(), exclusive_for)
+        return revisions, replace(migration, switch=None, cut=latest)
 
     async def _change(self, name: str, change: Callable[[Job, Migration], _Update], by: str = "") -> None:
         """Commit the update that `change` returns. `by` defaults to the user who requested the cutover."""
@@ -220,9 +253,11 @@ def _describe_for_audit(job: Job, migration: Migration, new_job: Job, new: Migra
     scheduler = migration.counterpart.scheduler
     if new_job.shadow != job.shadow:
         return AuditAction.SWITCHED, f"{'given back to' if new_job.shadow else 'cut over from'} {scheduler}"
+    if new.cut != migration.cut:
+        return AuditAction.SWITCHED, f"resumed at {scheduler}"
     if new.switch is None:
         return AuditAction.SWITCHED, f"called off: {new.failure}" if new.failure else "called off"
     if migration.switch is None or new.switch.by_hand != migration.switch.by_hand:
-        way = f"cut it over from {scheduler}" if job.shadow else f"give it back to {scheduler}"
+        way = f"give it back to {scheduler}" if is_rolling_back(job, new.switch) else f"cut it over from {scheduler}"
         return AuditAction.SWITCHED, f"asked to {way}{' by hand' if new.switch.by_hand else ''}"
     return None

@@ -16,7 +16,13 @@ from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.features.migration.cutover import coordinator
 from dkronpy.features.migration.cutover.coordinator import CutoverCoordinator
 from dkronpy.features.migration.health import find_cutover_faults
-from dkronpy.features.migration.model.migration import CutoverResult, DriverOperation, DriverRequest, DriverResponse
+from dkronpy.features.migration.model.migration import (
+    CutoverResult,
+    DriverOperation,
+    DriverRequest,
+    DriverResponse,
+    Observation,
+)
 from dkronpy.features.migration.store.migrations import migrating_jobs
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.agents.api_node import NODE, ApiNode
@@ -172,6 +178,52 @@ async def test_a_switch_waits_for_a_quiet_moment(stage: Stage) -> None:
     assert await stage.sides() == [False, None, True]
 
 
+@pytest.mark.parametrize(
+    ("schedule", "concurrency", "skipped"),
+    [("* * * * * *", "forbid", True), ("* * * * * *", "allow", False), ("42 * * * * *", "forbid", False)],
+)
+async def test_fires_that_have_waited_never_overlap_with_the_old_scheduler(
+    stage: Stage, schedule: str, concurrency: str, skipped: bool
+) -> None:
+    await stage.add(schedule=schedule, shadow=False, concurrency=concurrency)
+    await stage.node.state("a", durations=(SECOND,))
+    await stage.post("a/give-back", by_hand=True)
+    stage.node.now += 5 * SECOND
+    await stage.post("a/switch")
+    *_, late, last = (edit.job for edit in await stage.node.catalog.jobs.list_edits("a"))
+    assert (late.shadow, late.handover.would_overlap, last.shadow) == (False, skipped, True)
+
+
+async def test_a_rollback_waits_for_a_dependent_that_must_not_overlap(stage: Stage) -> None:
+    await stage.add(shadow=False)
+    await stage.add("b", schedule="", parent_job="a", shadow=False, concurrency="forbid")
+    run = Execution("b", NOW, 1, NODE, ExecutionState.RUNNING)
+    await stage.node.fly(run)
+    await stage.post("a/give-back")
+    await stage.until(waiting=Mentions("in flight here … overlap"))
+    assert stage.asked == []
+    await stage.node.finish(run)
+    await stage.until(side="there")
+
+
+@pytest.mark.parametrize("refusal", ["", "no right"])
+async def test_a_shadow_whose_old_job_is_stopped_is_given_back(stage: Stage, api: TestClient, refusal: str) -> None:
+    await stage.add()
+    assert (await stage.post("a/give-back"))["side"] == "there"
+    await stage.node.comparisons.add([Observation("a", NOW, NOW + 1, node=NODE, stopped=True)])
+    async with api.get("/v1/jobs/a/comparison") as response:
+        comparison = await response.json()
+    assert (comparison["status"], comparison["summary"]) == ("differs", Mentions("Nothing runs it … give-back"))
+
+    if refusal:
+        stage.answers[NODE, DriverOperation.RESUME] = {"refused": refusal}
+    assert (await stage.post("a/give-back"))["side"] == "giving_back"
+    move = await stage.until(side="there")
+    assert (move["failure"], bool(move["cut"])) == (refusal and f"{NODE}: {refusal}", not refusal)
+    assert (stage.asked, await stage.sides()) == ([(NODE, DriverOperation.RESUME, "a")], [True])
+    assert (await stage.post("a/give-back"))["side"] == ("giving_back" if refusal else "there")
+
+
 async def test_by_hand(stage: Stage, api: TestClient) -> None:
     await stage.add()
     assert (await stage.post("a/take", by_hand=True))["by_hand"]
@@ -232,3 +284,27 @@ async def test_only_admins_name_counterparts(signed_in: SignedIn) -> None:
     person = await signed_in.token("anna", "team")
     async with person.put("/v1/jobs/a/counterpart", json=COUNTERPART) as response:
         await problem(response, 403)
+
+
+@pytest.mark.parametrize(
+    ("counterpart", "imported_as", "status"),
+    [
+        ({**COUNTERPART, "user": "shop"}, "shop", 202),
+        ({**COUNTERPART, "user": "data"}, "shop", 403),
+        ({"scheduler": "systemd", "name": "a.timer"}, "shop", 202),
+        ({"scheduler": "systemd", "name": "a.timer"}, "data", 403),
+        ({"scheduler": "dkron", "name": "a", "place": "http://old:8080"}, "", 403),
+    ],
+)
+async def test_a_team_only_switches_old_jobs_of_its_own_users(
+    signed_in: SignedIn, counterpart: dict[str, str], imported_as: str, status: int
+) -> None:
+    await signed_in.job("a", shadow=True, executor_config={"command": "date", "su": imported_as})
+    await signed_in.role("shop", level="editor", jobs=["a"], users=["shop"])
+    person = await signed_in.token("anna", "shop")
+    assert (await signed_in.admin.put("/v1/jobs/a/counterpart", json=counterpart)).status == 204
+    assert (await person.patch("/v1/jobs/a", json={"executor_config": {"su": "shop"}})).status == 200
+    for path in ("give-back", "take"):
+        async with person.post(f"/v1/jobs/a/{path}") as response:
+            assert response.status == status, await response.text()
+    assert (await signed_in.admin.post("/v1/jobs/a/take")).status == 202

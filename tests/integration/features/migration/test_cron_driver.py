@@ -64,6 +64,14 @@ def test_a_line_is_commented_out_and_restored_byte_for_byte(machine: CronMachine
     assert len({int(each.st_mtime) for each in (before, taken, after)}) == 3, "cron compares whole seconds"
 
 
+def test_a_line_that_an_earlier_job_has_commented_out_is_seen_and_restored(machine: CronMachine) -> None:
+    subjects = machine.imported(MARK + EACH, since="12:00:10")
+    machine.write("/var/log/syslog", "2026-11-02T12:00:01+00:00 db1 CRON[7]: (root) CMD (backup)\n")
+    assert machine.driver.observe(subjects)[0].stopped
+    assert resume(machine, subjects, "12:00:10").cut
+    assert (machine.app.read_text(), machine.driver.observe(subjects)[0].stopped) == (EACH, False)
+
+
 def test_a_symlink_stays_one(machine: CronMachine) -> None:
     subjects = machine.imported(EACH)
     target = machine.app.rename(machine.root / "app")

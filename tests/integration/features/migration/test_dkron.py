@@ -271,7 +271,7 @@ def test_observes_only_what_dkron_still_has(old: OldDkron) -> None:
     assert (busy.since, busy.until, busy.timezone) == (START + 201 * SECOND + 2000, START + 298 * SECOND, "Asia/Tokyo")
     assert [(run.started - START) // SECOND for run in busy.runs] == [*range(202, 298)]
     assert (quiet, gone) == (
-        Observation("quiet", START, busy.until),
+        Observation("quiet", START, busy.until, stopped=True),
         Observation("gone", START, busy.until, absent=True),
     )
     assert "/v1/jobs/quiet/executions" not in {request.path for request in old.server.requests}

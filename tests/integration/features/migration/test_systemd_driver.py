@@ -104,6 +104,8 @@ def test_observes_runs_and_reads_them_from_a_copy(timers: Timers) -> None:
     assert (failed.exit_code, failed.success, failed.output) == (3, False, "no\n")
     by_hand, missing = DRIVER.observe([idle, gone])
     assert (by_hand.runs, by_hand.absent, by_hand.timezone, missing.absent) == ((), False, "UTC", True)
+    timers.systemd.run("systemctl", "stop", "idle.timer")
+    assert (by_hand.stopped, DRIVER.observe([idle])[0].stopped) == (False, True)
     assert DRIVER.observe([replace(good, since=1)])[0].since > good.since - 600 * SECOND, "as old as the journal"
 
     copy = timers.systemd.run("journalctl", "-o", "json").encode()

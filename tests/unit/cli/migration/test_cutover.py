@@ -57,6 +57,19 @@ def test_a_switch_that_is_called_off(dkron: Dkron, server: FakeServer) -> None:
     assert "called off: no right" in result.out
 
 
+def test_a_shadow_whose_old_job_cannot_be_resumed(dkron: Dkron, server: FakeServer) -> None:
+    server.on("POST", "/v1/jobs/a/give-back", move("a", "giving_back"))
+    server.on("GET", "/v1/moves", [move("a", "there", failure="no right")])
+    assert dkron("give-back", "a").code == 1
+
+
+def test_a_disabled_job_runs_on_no_side(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/jobs", [{"name": "a", "parent_job": "", "depends_on": None, "disabled": True}])
+    server.on("POST", "/v1/jobs/a/give-back", move("a", "there"))
+    result = dkron("give-back", "a")
+    assert (result.code, "a is disabled" in result.err) == (0, True)
+
+
 def test_an_unknown_job_changes_nothing(dkron: Dkron, server: FakeServer) -> None:
     assert dkron("cut-over", "a", "nope").code != 0
     assert server.seen("POST") == []

@@ -30,7 +30,7 @@ def jobs(server: FakeServer) -> dict[str, Any]:
         return []
 
     server.on("GET", "/v1/jobs", lambda request: [] if "counterpart" in request.query else [*kept.values()])
-    server.on("GET", "/v1", {"agent": {"timezone": "America/New_York"}})
+    server.on("GET", "/v1", {"agent": {"timezone": "America/New_York", "shadows": "true"}})
     server.on("GET", "/v1/calendars", [])
     server.on("POST", "/v1/restore", restore)
     return kept
@@ -39,6 +39,28 @@ def jobs(server: FakeServer) -> dict[str, Any]:
 def tab(path: Path, *commands: str) -> str:
     path.write_text("".join(f"30 2 * * * {command}\n" for command in commands))
     return str(path)
+
+
+@pytest.mark.usefixtures("jobs")
+def test_differences_are_named_without_a_terminal(dkron: Dkron, tmp_path: Path) -> None:
+    (tmp_path / "tab").write_text("MAILTO=ops@example.com\n@reboot up\n0 2 * * * df\n")
+    command = ("import", "crontab", str(tmp_path / "tab"), "--user", "alice", "--dry-run")
+    rows = json.loads(dkron(*command, "--format", "json").out)
+    result = dkron(*command)
+    assert [line.split("\t")[0] for line in result.out.splitlines()] == ["name", "up", "df"]
+    assert [change for row in rows for change in row["changes"] if change["text"] not in result.err] == []
+    assert mentions(result.err, "up: @reboot")
+    assert result.err.count("ops@example.com") == 1
+
+
+@pytest.mark.usefixtures("jobs")
+def test_a_new_shadow_of_a_line_that_was_cut_over_runs_nowhere(dkron: Dkron, tmp_path: Path) -> None:
+    (tmp_path / "tab").write_text("# dkronpy took job x at 2026-11-02T12:00:20Z: 30 2 * * * x\n30 2 * * * y\n")
+    command = ("import", "crontab", str(tmp_path / "tab"), "--user", "alice", "--dry-run")
+    warnings = dkron(*command, "--shadow").err
+    assert mentions(warnings, "x: …nothing runs it…dkron cut-over x…dkron give-back x")
+    assert warnings.count("nothing runs it") == 1
+    assert "nothing runs it" not in dkron(*command).err
 
 
 def test_a_line_that_was_taken_is_not_gone(

@@ -137,7 +137,8 @@ class _LocalCron:
         if unlogged is not None:
             log = log._replace(until=min(log.until, unlogged - 1))
         job_runs = [replace(run, running=self._is_running(run, pid)) for run, pid in runs.for_line(line)]
-        return subject.observation(log.since, log.until, job_runs, line.timezone)
+        stopped = line.stopped is not None and line.resumed is None
+        return subject.observation(log.since, log.until, job_runs, line.timezone, stopped=stopped)
 
     # ---- Runs in flight.
 

@@ -87,6 +87,7 @@ def _convert_crontab(crontab: Crontab, prefix: str) -> Iterator[ImportedJob]:
         if entry.number == last and crontab.cron is CronKind.VIXIE:
             draft.add_change(ChangeKind.MEANING, "cron ignored this line, because it has no line end; here it runs")
         if entry.cut_over_job:
+            draft.was_cut_over = True
             draft.base_name = entry.cut_over_job.removeprefix(replace_invalid_chars(prefix))
             draft.is_name_chosen = True
         yield draft

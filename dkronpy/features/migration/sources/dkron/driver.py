@@ -121,7 +121,7 @@ def _observe(cluster: OldClusterClient, subjects: Sequence[MigratingJob]) -> lis
         # Dkron ignores the job's time zone for named schedules such as @daily.
         named = not is_dkronpy_job(old_job) and str(old_job.get("schedule")).startswith("@")
         timezone = "" if named else old_job.get("timezone") or zone
-        observations.append(subject.observation(since, end, runs, timezone))
+        observations.append(subject.observation(since, end, runs, timezone, stopped=bool(old_job.get("disabled"))))
     return observations
 
 

@@ -137,6 +137,7 @@ def _convert_job(source: Json, dialect: DkronDialect, names: frozenset[str], now
     draft = ImportedJob(to_job_name(str(source.get("name"))), document, "Dkron")
     if CUTOVER_METADATA_KEY in (metadata := _as_mapping(source.get("metadata"), "metadata")):
         document["metadata"] = {key: value for key, value in metadata.items() if key != CUTOVER_METADATA_KEY}
+        draft.was_cut_over = bool(document.get("disabled"))
     if name != original:
         document["displayname"] = document.get("displayname") or original
         document["hash_id"] = original

@@ -11,7 +11,8 @@ import msgspec
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS
-from dkronpy.features.migration.sources.kubernetes.runs import CUTOVER_ANNOTATION, BatchJob, CronJob
+from dkronpy.features.migration.sources.kubernetes.importer import CUTOVER_ANNOTATION
+from dkronpy.features.migration.sources.kubernetes.runs import BatchJob, CronJob
 from dkronpy.util.kubernetes.client import KubernetesClient, read_lines, resource_path
 from dkronpy.util.kubernetes.objects import Object
 

@@ -26,6 +26,8 @@ from dkronpy.features.migration.sources.kubernetes.pods import boolean_at, integ
 from dkronpy.util.files.documents import FileDocument, read_documents
 from dkronpy.util.kubernetes.objects import Object, object_at
 
+CUTOVER_ANNOTATION: Final = "dkronpy/switched"
+"""This annotation on a CronJob says when dkronpy last suspended or resumed it."""
 _CONCURRENCY_POLICIES: Final = {"Allow": "allow", "Forbid": "queue_newest", "Replace": "cancel_other"}
 _SCHEDULE_MACROS: Final = frozenset(NAMED_SCHEDULES) - {"@minutely"}
 # The fields that are imported.
@@ -131,6 +133,7 @@ def _convert_cron_job(draft: ImportedJob, manifest: Object, names: UniqueNameGen
     _convert_policies(draft, spec, job)
     pods.add_executor(draft, job_template, text_at(metadata, "namespace"), runtime)
     entries = {**object_at(metadata, "labels"), **object_at(metadata, "annotations")}
+    draft.was_cut_over = entries.pop(CUTOVER_ANNOTATION, None) is not None and draft.document["disabled"]
     texts = {key: scalar_text(value) or "" for key, value in entries.items()}
     fitting = {key: value for key, value in texts.items() if key and max(len(key), len(value)) <= _MAX_METADATA_CHARS}
     if texts != fitting:

@@ -14,10 +14,8 @@ import msgspec
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
 from dkronpy.features.migration.model.migration import MigratingJob, Observation, OldRun
-from dkronpy.features.migration.sources.kubernetes.importer import make_fire_function, split_zone
+from dkronpy.features.migration.sources.kubernetes.importer import CUTOVER_ANNOTATION, make_fire_function, split_zone
 
-CUTOVER_ANNOTATION: Final = "dkronpy/switched"
-"""This annotation on a CronJob says when dkronpy last suspended or resumed it."""
 _SCHEDULED_ANNOTATION: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 """Since Kubernetes 1.28, this annotation on a Job has its fire."""
 _INSTANTIATE_ANNOTATION: Final = "cronjob.kubernetes.io/instantiate"
@@ -170,7 +168,7 @@ def build_observation(subject: MigratingJob, cron_job: CronJob, jobs: Sequence[B
         fires = cron_job.fires(since, len(runs) + 1)
         if fires is None or {fire for fire in fires if fire <= deleted_until} - {run.fire for run in runs}:
             since = deleted_until
-    return subject.observation(since, until, runs, cron_job.zone)
+    return subject.observation(since, until, runs, cron_job.zone, stopped=cron_job.spec.suspend)
 
 
 def _find_cleanup_horizon(cron_job: CronJob, jobs: Sequence[BatchJob], now: TimeNs) -> TimeNs:

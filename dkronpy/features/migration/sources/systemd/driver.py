@@ -85,7 +85,7 @@ def _observe(subject: MigratingJob) -> Observation:
     if running and log.runs and log.runs[-1].finished is None:
         log.runs[-1] = replace(log.runs[-1], running=True)
     runs = log.scheduled_runs(timing, since - timing.max_start_delay, active=timer.is_active)
-    return subject.observation(since, until, runs, _common_zone(timing))
+    return subject.observation(since, until, runs, _common_zone(timing), stopped=not timer.is_active)
 
 
 def _observe_entries(subject: MigratingJob, entries: Sequence[JournalEntry], zone: str) -> Observation | None:

@@ -237,6 +237,14 @@ def test_booleans_of_yaml_1_1(text: str, disabled: bool) -> None:
     assert one(manifest(document["spec"])).document["disabled"] is disabled
 
 
+@pytest.mark.parametrize("suspend", [False, True])
+def test_the_mark_of_a_cutover_is_no_metadata(suspend: bool) -> None:
+    document = manifest({"suspend": suspend})
+    document["metadata"]["annotations"] = {"dkronpy/switched": "2026-11-02T12:00:20Z"}
+    job = one(document)
+    assert (job.was_cut_over, "dkronpy/switched" in job.document["metadata"]) == (suspend, False)
+
+
 def test_numbers_and_texts_that_say_the_same() -> None:
     ((_, document),) = parse_manifests("args: [1.10, -p, 80, true, 0815]\nenv: [{name: A, value: 1.10}]", "a.yml")
     assert isinstance(document, dict)
