@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from dkronpy.core.options.processors import is_known
 from dkronpy.features.alerts.feature import AlertsFeature
@@ -14,8 +15,9 @@ from dkronpy.features.reports.reporter import ReportTask
 class ReportsFeature(Feature):
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
-        host.get_feature(AlertsFeature).report_receivers = end_report_receivers
-        self.term_tasks = [ReportTask.for_term]
+        alerts = host.get_feature(AlertsFeature)
+        alerts.report_receivers = end_report_receivers
+        self.term_tasks = [partial(ReportTask.for_term, output_mailer=alerts.output_mailer)]
 
     def missing_requirements(self) -> Sequence[str]:
         return [

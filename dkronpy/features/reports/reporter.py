@@ -17,6 +17,7 @@ import msgspec
 
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.leader.resources import TermContext, TermTask
+from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
@@ -24,6 +25,7 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputC
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.features.alerts.messages.mail import Mailer
+from dkronpy.features.alerts.messages.output_mail import OutputMailer
 from dkronpy.features.reports.processors.running import ProcessorRunner
 from dkronpy.features.reports.receivers import ReportSender, end_report_receivers, send_report, start_report_receivers
 from dkronpy.features.reports.report import DkronReport
@@ -55,6 +57,7 @@ class ReportTask(TermTask):
     _wake: Callable[[], None]
     _count: Callable[[str, str], None]
     """Counts a report in the metrics, given its receiver and `delivered` or `given_up`."""
+    _output_mailer: OutputMailer | None = None
 
     def __post_init__(self) -> None:
         self._processors = ProcessorRunner(self._history, self._settings, self._sender, self._needs_output)
@@ -68,10 +71,10 @@ class ReportTask(TermTask):
         """Ended executions whose reports are being sent."""
 
     @classmethod
-    def for_term(cls, term: TermContext) -> ReportTask:
+    def for_term(cls, term: TermContext, output_mailer: OutputMailer | None = None) -> ReportTask:
         parts = term.resources
         count = parts.metrics.count_report
-        return cls(term.scheduler, parts.history, parts.catalog.feed, parts.settings, term.wake, count)
+        return cls(term.scheduler, parts.history, parts.catalog.feed, parts.settings, term.wake, count, output_mailer)
 
     # ---- from the leader
 
@@ -105,7 +108,7 @@ class ReportTask(TermTask):
         # Only the last attempt is reported, but the processors run for every attempt.
         if receivers and run.was_retried(execution):
             receivers = ()
-        if not job.processors and not receivers:
+        if not (job.processors or receivers or job.notify.output):
             return False
         old = self._in_progress.get(execution.key)
         self._in_progress[execution.key] = execution
@@ -153,9 +156,11 @@ class ReportTask(TermTask):
         self._wake()
 
     async def _process(self, execution: Execution, job: Job, run: Run, receivers: Sequence[str]) -> None:
-        """Run the processors, then report to all receivers."""
+        """Mail the output before the processors may replace it, run them, and then report to all receivers."""
         await self._await_output(execution)
-        if job.processors and not await self._is_output_replaced(execution):
+        if (job.processors or job.notify.output) and not await self._is_output_replaced(execution):
+            if self._output_mailer is not None and not run.was_retried(execution):
+                await self._mail_output(self._output_mailer, execution, job)
             await self._processors.run(job, execution)
 
         async def load_report() -> DkronReport:
@@ -167,6 +172,13 @@ class ReportTask(TermTask):
             await asyncio.wait([start], timeout=START_REPORT_WAIT_SECONDS)
             start.cancel()
         await self._send(receivers, execution, job, load_report)
+
+    async def _mail_output(self, mailer: OutputMailer, execution: Execution, job: Job) -> None:
+        async def send(receiver: RecipientKey) -> None:
+            await mailer.send(receiver, execution, await self._read_tail(execution, REPORTED_OUTPUT_BYTES))
+
+        deliver = self._sender("output").deliver
+        await asyncio.gather(*(deliver(execution, partial(send, one)) for one in mailer.receivers(job, execution)))
 
     async def _send(
         self, receivers: Iterable[str], execution: Execution, job: Job, load: Callable[[], Awaitable[DkronReport]]
