@@ -17,7 +17,7 @@ from dkronpy.core.schedule import ical_text
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.ical_text import IcalComponent, IcalProperty, IcalZoneResolver
 from dkronpy.core.schedule.icalendar import IcalTime, combine_rules, parse_ical_time, with_dates
-from dkronpy.core.schedule.recurrence import MAX_SEARCH_STEPS, IcalSchedule, ShiftedIcalSchedule
+from dkronpy.core.schedule.recurrence import IcalSchedule, ShiftedIcalSchedule
 from dkronpy.core.schedule.spans import FixedSpans, RecurringSpans, TimeSpans, fixed_spans
 from dkronpy.core.schedule.zones import DAY_SECONDS, LAST_SECOND, Zone
 from dkronpy.core.values.units import SECOND
@@ -188,9 +188,9 @@ class _VEvent:
     def _rule(self, start: IcalTime, zone: Zone) -> IcalSchedule:
         rules = self._rules()
         rule = combine_rules(rules, start.local, zone)
-        # A search that finds nothing although a rule has no end date has hit the limit on its steps.
+        # A rule that ends before its first match is harmless, but one without an end must be a mistake.
         if rules and rule.next_local(start.local) >= LAST_SECOND <= max(each.until for each in rule.rules):
-            raise ScheduleError(f"RRULE: nothing matches within {MAX_SEARCH_STEPS:,} steps of {rules[0][:80]!r}")
+            raise ScheduleError(f"RRULE: no time before 2262 matches {rules[0][:80]!r}")
         return rule
 
     def _rules(self) -> list[str]:

@@ -9,19 +9,17 @@ import functools
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
-from itertools import islice
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import HashMethod
-from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.schedule.cron import CRON_FIELDS
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.hashing import dsari_crc, hash_in_range
 from dkronpy.core.schedule.local_clock import TimesOfDay
-from dkronpy.core.schedule.recurrence import MAX_SEARCH_STEPS, Frequency, IcalSchedule, Recurrence
+from dkronpy.core.schedule.recurrence import NEVER_SECOND, Frequency, IcalSchedule, Recurrence
 from dkronpy.core.schedule.years import DayParts, matching_year_days
 from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND, Zone, get_zone
 
@@ -100,8 +98,7 @@ def parse_icalendar(text: str, timezone: Zone, job: str, hash: HashMethod) -> Ic
     start = starts[0].local if starts else default_start(job, hash)
     rule = with_dates(combine_rules(rules, start, timezone, has_dtstart=bool(starts)), added, removed)
     if rule.next_local(0) >= LAST_SECOND:
-        problem = f"nothing matches within {MAX_SEARCH_STEPS:,} steps of {text[:80]!r}"
-        raise ScheduleError(f"the schedule never runs: {problem}")
+        raise ScheduleError(f"the schedule never runs: no time before 2262 matches {text[:80]!r}")
     return rule
 
 
@@ -190,16 +187,9 @@ def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) ->
     if day_parts is not None and days is None:
         raise ScheduleError(f"the schedule never runs: no day matches RRULE:{text[:80]}")
     rule = Recurrence(frequency, interval, start, until, week_start, days, times, positions)
-    return rule if count is None else replace(rule, until=_nth_match(rule, count))
-
-
-def _nth_match(rule: Recurrence, count: int) -> int:
-    """Return the rule's ``count``-th match, or the last if there are fewer."""
-    if (step := rule.constant_step) is not None:
-        first = rule.next(rule.start)
-        return rule.start if first is None else first + (count - 1) * step
-    matches = iterate_fires(lambda time: rule.next(time + 1), rule.start - 1)
-    return max(islice(matches, count), default=rule.start)
+    if count is None:
+        return rule
+    return replace(rule, until=start if rule.next(start) == NEVER_SECOND else min(rule.nth(count), until))
 
 
 def _split_parts(text: str) -> dict[str, str]:
@@ -239,9 +229,7 @@ def _parse_day_parts(parts: Mapping[str, str], frequency: Frequency, start: int,
             days_of_month = (start_date.day,)
             months = months or ((start_date.month,) if frequency is Frequency.YEARLY else ())
     if not (weekdays or days_of_month or days_of_year or weeks):
-        if not months:
-            return None
-        days_of_month = tuple(range(1, 32))
+        return DayParts(months) if months else None
     by_month = frequency is Frequency.MONTHLY
     return DayParts(months, weeks, days_of_year, days_of_month, weekdays, week_start if weeks else 0, by_month)
 

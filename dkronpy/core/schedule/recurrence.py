@@ -2,24 +2,82 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
 from datetime import date
 from enum import IntEnum
+from functools import cached_property, lru_cache
+from math import gcd
 from typing import Final
 
 import msgspec
 
-from dkronpy.core.schedule.local_clock import ClockSchedule, TimesOfDay
-from dkronpy.core.schedule.years import YearDays
+from dkronpy.core.schedule.local_clock import ClockSchedule, TimesOfDay, lowest_bit, set_bits
+from dkronpy.core.schedule.years import EVERY_DAY, MAX_YEAR_DAYS, Year, YearDays, years_between
 from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND
 
-# ---- One RRULE on a clock without a time zone. The next match is computed directly, however old the rule is.
-#
-# A rule has periods (every INTERVAL-th year, month, …, second from its start) and a pattern (days and times). The
-# search alternates between the next period and the next match of the pattern, until both agree.
+NEVER_SECOND: Final = LAST_SECOND + 10 * DAY_SECONDS
+"""The result of a search that finds nothing."""
 
-MAX_SEARCH_STEPS: Final = 10_000
-"""The most steps in a search, which bounds it to about 30 ms. A rule that needs more counts as ended."""
+# ---- The times of one day, for rules whose times are not all those of a `TimesOfDay`. They have its methods.
+
+
+class _ListedTimes(msgspec.Struct, frozen=True, gc=False):
+    """The times that BYSETPOS selects, in ascending order."""
+
+    times: list[int]
+
+    def next(self, time: int) -> int:
+        index = bisect_left(self.times, time)
+        return self.times[index] if index < len(self.times) else -1
+
+    def count(self, end: int) -> int:
+        return bisect_left(self.times, end)
+
+
+class _PeriodicTimes(msgspec.Struct, frozen=True, gc=False):
+    """The ``offsets`` within each of a day's ``periods`` (hours, minutes or seconds) that has a 1 in ``allowed``."""
+
+    periods: range
+    allowed: bytes
+    offsets: TimesOfDay | _ListedTimes
+
+    def next(self, time: int) -> int:
+        index = max((time - self.periods.start) // self.periods.step, 0)
+        while (index := self.allowed.find(1, index)) >= 0:
+            if (offset := self.offsets.next(max(time - self.periods[index], 0))) >= 0:
+                return self.periods[index] + offset
+            index += 1
+        return -1
+
+    def count(self, end: int) -> int:
+        last = bisect_left(self.periods, end) - 1
+        if last < 0:
+            return 0
+        before = self.allowed.count(1, 0, last) * self.offsets.count(DAY_SECONDS)
+        return before + self.allowed[last] * self.offsets.count(end - self.periods[last])
+
+
+@lru_cache(maxsize=256)
+def _allowed_periods(times: TimesOfDay, seconds: int, first: int = 0, step: int = 1) -> bytes:
+    """Divide a day into periods of an hour, a minute or a second. For every ``step``-th from the ``first``, return 1 if
+    it has any of the times, else 0."""
+    if (first, step) != (0, 1):
+        return _allowed_periods(times, seconds)[first::step]
+    table = b"\1"
+    for mask, size, unit in ((times.seconds, 60, 1), (times.minutes, 60, 60), (times.hours, 24, 3600)):
+        if unit >= seconds:
+            empty = bytes(len(table))
+            table = b"".join(table if mask >> value & 1 else empty for value in range(size))
+    return table
+
+
+# ---- One RRULE on a clock without a time zone.
+#
+# A rule has periods (every INTERVAL-th year, month, …, second from its start) and a pattern (days and times). Both
+# become masks of the days of a year. So a search takes one step for each year, and never has to give up: it has found
+# the next match or proved that there is none after 300 steps, however old the rule is.
 
 
 class Frequency(IntEnum):
@@ -38,7 +96,7 @@ _PERIOD_SECONDS: Final = (0, 0, 7 * DAY_SECONDS, DAY_SECONDS, 3600, 60, 1)
 """The length of a period, indexed by `Frequency`. Years and months have no fixed length."""
 
 
-class Recurrence(msgspec.Struct, frozen=True, gc=False):
+class Recurrence(msgspec.Struct, frozen=True, dict=True):
     """One RRULE. Times are in seconds since 1970-01-01T00:00:00 on the local clock."""
 
     frequency: Frequency
@@ -54,34 +112,160 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
     positions: tuple[int, ...]
     """BYSETPOS: which of a period's matches count, where 1 is the first and -1 the last. Empty means all."""
 
-    @property
-    def constant_step(self) -> int | None:
-        """The seconds between matches if they are constant, else None."""
-        if self.days is not None or self.positions or self.frequency < Frequency.DAILY:
-            return None
-        # Of hour, minute and second, the parts down to the frequency must allow every value, and the others only one.
-        varying_parts = max(self.frequency - Frequency.DAILY, 0)
-        masks = (self.times.hours, self.times.minutes, self.times.seconds)
-        expected_counts = [size if index < varying_parts else 1 for index, size in enumerate((24, 60, 60))]
-        is_regular = [mask.bit_count() for mask in masks] == expected_counts
-        return _PERIOD_SECONDS[self.frequency] * self.interval if is_regular else None
+    def next(self, time: int) -> int:
+        """Return the first match at or after ``time``, or `NEVER_SECOND`."""
+        since, match = self._last_search[0]
+        if not since <= time <= match:
+            match = self._search(max(time, self.start))
+            self._last_search[0] = time, match
+        return match
 
-    def next(self, time: int) -> int | None:
-        """Return the first match at or after ``time``; None if there is none."""
-        time = max(time, self.start)
-        for _ in range(MAX_SEARCH_STEPS):
-            if time > self.until or time >= LAST_SECOND + DAY_SECONDS:
-                return None
-            aligned = self._align(time)
-            if self.positions and (position := self._next_by_position(aligned)) is not None:
-                return position if position <= self.until else None
-            match = self._next_pattern_match(self._period_end(aligned) if self.positions else aligned)
-            if match is None:
-                return None
-            if match == aligned and not self.positions:
-                return match if match <= self.until else None
-            time = match
-        return None
+    def nth(self, number: int) -> int:
+        """Return the match with this number, counted from 1, or `NEVER_SECOND`."""
+        start_day, start_time = divmod(self.start, DAY_SECONDS)
+        for first, days, times in self._matches_from(start_day):
+            if first + lowest_bit(days) == start_day:
+                number += times.count(start_time)
+            size = times.count(DAY_SECONDS)
+            if number <= days.bit_count() * size:
+                day, index = divmod(number - 1, size)
+                time = bisect_right(range(DAY_SECONDS), index, key=times.count) - 1
+                return (first + set_bits(days)[day]) * DAY_SECONDS + time
+            number -= days.bit_count() * size
+        return NEVER_SECOND
+
+    @cached_property
+    def _last_search(self) -> list[tuple[int, int]]:
+        """A time and the first match from then on. A schedule asks all its rules at each fire, also the rare ones."""
+        return [(NEVER_SECOND, NEVER_SECOND)]
+
+    def _search(self, time: int) -> int:
+        for first, days, times in self._matches_from(time // DAY_SECONDS):
+            while days:
+                midnight = (first + lowest_bit(days)) * DAY_SECONDS
+                if (found := times.next(max(time - midnight, 0))) >= 0:
+                    return midnight + found if midnight + found <= self.until else NEVER_SECOND
+                days &= days - 1
+        return NEVER_SECOND
+
+    def _matches_from(self, day: int) -> Iterator[tuple[int, int, TimesOfDay | _ListedTimes | _PeriodicTimes]]:
+        """Yield the matches from a day on, in order, as (a day, a mask of the days from it on, their times)."""
+        masks = self._pattern.day_masks
+        for year in years_between(day, self.until // DAY_SECONDS) if any(masks) else ():
+            passed = max(day - year.first_day, 0)
+            first = year.first_day + passed
+            days = masks[year.shape] and (masks[year.shape] & self._days_in_periods(year)) >> passed
+            if not days:
+                continue
+            if self.frequency > Frequency.DAILY and (self.interval > 1 or self.positions):
+                yield from ((each, 1, self._periodic_times(each)) for each in _days_of(first, days))
+            elif self.positions:
+                yield from self._by_position(first, days)
+            else:
+                yield first, days, self.times
+
+    # ---- INTERVAL
+
+    def _days_in_periods(self, year: Year) -> int:
+        """Return a mask of the year's days that are in a period of the rule. Bits beyond the year mean nothing."""
+        if self.interval == 1:
+            return -1
+        if self.frequency is Frequency.YEARLY:
+            return 0 if (year.number - self._first_period) % self.interval else -1
+        if self.frequency is Frequency.MONTHLY:
+            return sum(year.month_masks[(self._first_period - year.number * 12) % self.interval :: self.interval])
+        first, length, days = self._cycle
+        return days >> (year.first_day - first) % length
+
+    @cached_property
+    def _cycle(self) -> tuple[int, int, int]:
+        """For periods of a fixed length: a first day, the number of days after which the periods repeat, and a mask of
+        the days that have a period with a matching time. The mask goes on for at least a year of the next cycle."""
+        seconds = _PERIOD_SECONDS[self.frequency]
+        first = self._period_start(self._first_period) // DAY_SECONDS
+        step = seconds * self.interval
+        remaining = max(self.until // DAY_SECONDS - first, 0) + 2 * MAX_YEAR_DAYS
+        length = min(step // gcd(step, DAY_SECONDS), remaining)
+        if seconds >= DAY_SECONDS:
+            days = (1 << seconds // DAY_SECONDS) - 1
+        else:
+            allowed = _allowed_periods(self.times, seconds)
+            size = len(allowed)
+            interval = self.interval
+            start = self._first_period - first * size
+            starts = range(start - (length - 1) * size, start + 1, size)
+            days = int("".join(["01"[1 in allowed[each % interval :: interval]] for each in starts]), 2)
+        filled = length
+        while filled < length + MAX_YEAR_DAYS:
+            days |= days << filled
+            filled *= 2
+        return first, length, days
+
+    def _periodic_times(self, day: int) -> _PeriodicTimes:
+        """Return a day's times, for periods of hours, minutes or seconds."""
+        seconds = _PERIOD_SECONDS[self.frequency]
+        first = (self._first_period - day * DAY_SECONDS // seconds) % self.interval
+        periods = range(first * seconds, DAY_SECONDS, self.interval * seconds)
+        offsets = self._selected_times(0, 1) if self.positions else self._times_in_period
+        return _PeriodicTimes(periods, _allowed_periods(self.times, seconds, first, self.interval), offsets)
+
+    # ---- BYSETPOS
+
+    @cached_property
+    def _pattern(self) -> YearDays:
+        """The days of the pattern, without the periods that have too few matches for any of the ``positions``."""
+        days = self.days or EVERY_DAY
+        if not self.positions:
+            return days
+        needed = min(index + 1 if index >= 0 else -index for index in self._times_by_day)
+        if self.frequency <= Frequency.MONTHLY:
+            return days.in_periods_with(needed, by_month=self.frequency is Frequency.MONTHLY)
+        most = days.most_in_a_week() if self.frequency is Frequency.WEEKLY else 1
+        return days if needed <= most else YearDays(())
+
+    @cached_property
+    def _times_in_period(self) -> TimesOfDay:
+        """The pattern's times, counted from the start of the day, or of the period if that is shorter."""
+        masks = (self.times.hours, self.times.minutes, self.times.seconds)
+        return TimesOfDay(
+            *(1 if self.frequency > Frequency.DAILY + index else mask for index, mask in enumerate(masks))
+        )
+
+    @cached_property
+    def _times_by_day(self) -> Mapping[int, list[int]]:
+        """The times that ``positions`` select, by the day's index among the matching days of its period."""
+        times = self._times_in_period
+        selected: defaultdict[int, list[int]] = defaultdict(list)
+        for position in self.positions:
+            index, nth = divmod(position - 1 if position > 0 else position, times.count(DAY_SECONDS))
+            selected[index].append(times.nth(nth))
+        return selected
+
+    def _selected_times(self, index: int, count: int) -> _ListedTimes:
+        """Return the times of the day at ``index`` among the ``count`` matching days of its period."""
+        return _ListedTimes(sorted({*self._times_by_day.get(index, ()), *self._times_by_day.get(index - count, ())}))
+
+    def _by_position(self, first: int, days: int) -> Iterator[tuple[int, int, _ListedTimes]]:
+        """Yield those of the days that ``positions`` select, for periods of a day or longer."""
+        end = first
+        index = count = 0
+        for day in _days_of(first, days):
+            if day >= end:
+                period = self._period_index(day * DAY_SECONDS)
+                begin, end = (self._period_start(each) // DAY_SECONDS for each in (period, period + 1))
+                if self.frequency is Frequency.WEEKLY:  # As in dateutil, the first week begins at the rule's start.
+                    begin = max(begin, self.start // DAY_SECONDS)
+                count = self._pattern.count(begin, end)
+                index = self._pattern.count(begin, day)
+            if index in self._times_by_day or index - count in self._times_by_day:
+                yield day, 1, self._selected_times(index, count)
+            index += 1
+
+    # ---- Periods
+
+    @cached_property
+    def _first_period(self) -> int:
+        return self._period_index(self.start)
 
     def _period_index(self, time: int) -> int:
         """Return the number of the period that contains ``time``."""
@@ -95,8 +279,6 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
         if self.frequency > Frequency.MONTHLY:
             return index * _PERIOD_SECONDS[self.frequency] + self._period_origin
         year, month = (index, 0) if self.frequency is Frequency.YEARLY else divmod(index, 12)
-        if year > date.max.year:
-            return LAST_SECOND + DAY_SECONDS
         return (date(year, month + 1, 1).toordinal() - EPOCH_ORDINAL) * DAY_SECONDS
 
     @property
@@ -104,69 +286,15 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
         """A second at which a period begins. The epoch is a Thursday."""
         return (self.week_start - 3) * DAY_SECONDS if self.frequency is Frequency.WEEKLY else 0
 
-    def _align(self, time: int) -> int:
-        """Return the first second at or after ``time`` in a period of the rule."""
-        index = self._period_index(time)
-        ahead = (self._period_index(self.start) - index) % self.interval
-        return self._period_start(index + ahead) if ahead else time
 
-    def _period_end(self, time: int) -> int:
-        return self._period_start(self._period_index(time) + 1)
-
-    def _next_pattern_match(self, time: int) -> int | None:
-        """Return the first second at or after ``time`` that matches the pattern."""
-        day, rest = divmod(time, DAY_SECONDS)
-        matching = self._next_day(day)
-        if matching == day:
-            time_of_day = self.times.next(rest)
-            if time_of_day >= 0:
-                return day * DAY_SECONDS + time_of_day
-            matching = self._next_day(day + 1)
-        return None if matching is None else matching * DAY_SECONDS + self.times.next(0)
-
-    def _next_day(self, day: int) -> int | None:
-        return day if self.days is None else self.days.next(day)
-
-    def _next_by_position(self, time: int) -> int | None:
-        """Return the first time at or after ``time`` that ``positions`` selects in its period."""
-        begin = self._period_start(self._period_index(time))
-        end = self._period_end(time)
-        first = begin // DAY_SECONDS
-        last = (end - 1) // DAY_SECONDS
-        if self.frequency is Frequency.WEEKLY:
-            first = max(first, self.start // DAY_SECONDS)  # As in dateutil, the first week begins at the rule's start.
-        days: list[int] = []
-        day = self._next_day(first)
-        while day is not None and day <= last:
-            days.append(day)
-            day = self._next_day(day + 1)
-        times = self._times_in_period(begin)
-        if times is None:
-            return None
-        size = times.count(DAY_SECONDS)
-        chosen: list[int] = []
-        for position in self.positions:
-            index, nth = divmod(position - 1 if position > 0 else position, size)
-            if -len(days) <= index < len(days):
-                chosen.append(days[index] * DAY_SECONDS + times.nth(nth))
-        return min((candidate for candidate in chosen if candidate >= time), default=None)
-
-    def _times_in_period(self, begin: int) -> TimesOfDay | None:
-        """Return the pattern's times of day in the period that begins at ``begin``."""
-        if self.frequency < Frequency.HOURLY:
-            return self.times
-        hour, rest = divmod(begin % DAY_SECONDS, 3600)
-        masks = [self.times.hours & 1 << hour, self.times.minutes, self.times.seconds]
-        if self.frequency > Frequency.HOURLY:
-            masks[1] &= 1 << rest // 60
-        if self.frequency > Frequency.MINUTELY:
-            masks[2] &= 1 << rest % 60
-        return TimesOfDay(*masks) if all(masks) else None
+def _days_of(first: int, days: int) -> Iterator[int]:
+    """Yield the days of a mask in which bit 0 stands for the day ``first``."""
+    while days:
+        yield first + lowest_bit(days)
+        days &= days - 1
 
 
 # ---- Schedules made of iCalendar rules and dates.
-
-_NEVER_SECOND: Final = LAST_SECOND + 10 * DAY_SECONDS
 
 
 class IcalSchedule(ClockSchedule, frozen=True, gc=False):
@@ -184,8 +312,7 @@ class IcalSchedule(ClockSchedule, frozen=True, gc=False):
 
     def next_local(self, local: int) -> int:
         while True:
-            matches = (time for rule in self.rules if (time := rule.next(local)) is not None)
-            earliest = min(matches, default=_NEVER_SECOND)
+            earliest = min((rule.next(local) for rule in self.rules), default=NEVER_SECOND)
             index = bisect_left(self.dates, local)
             if index < len(self.dates):
                 earliest = min(earliest, self.dates[index])

@@ -7,18 +7,40 @@ from __future__ import annotations
 
 import functools
 from calendar import isleap
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from datetime import date
 from itertools import accumulate, pairwise
+from operator import or_
 from typing import Final
 
 import msgspec
 
-from dkronpy.core.schedule.local_clock import lowest_bit
 from dkronpy.core.schedule.zones import EPOCH_ORDINAL
 
-_END_YEAR: Final = 2263
-"""Schedules end in 2262, where 64-bit nanoseconds do."""
+MAX_YEAR_DAYS: Final = 366
+
+
+class Year(msgspec.Struct, frozen=True, gc=False):
+    """A year of the calendar. ``first_day`` is counted since the epoch, and ``shape`` is from 0 to 20."""
+
+    number: int
+    first_day: int
+    shape: int
+    month_masks: tuple[int, ...]
+
+
+def years_between(first: int, last: int) -> Iterator[Year]:
+    """Yield the years from that of the day ``first`` to that of the day ``last``."""
+    begin = date.fromordinal(first + EPOCH_ORDINAL).year
+    return map(_year, range(begin, date.fromordinal(last + EPOCH_ORDINAL).year + 1))
+
+
+@functools.cache
+def _year(number: int) -> Year:
+    first_day = date(number, 1, 1).toordinal() - EPOCH_ORDINAL
+    first_weekday = (first_day + 3) % 7  # Day 0 was a Thursday.
+    shape = first_weekday * 3 + (1 if isleap(number) else 2 if isleap(number - 1) else 0)
+    return Year(number, first_day, shape, _YEAR_SHAPES[shape].month_masks)
 
 
 class DayParts(msgspec.Struct, frozen=True, gc=False):
@@ -41,36 +63,35 @@ class YearDays(msgspec.Struct, frozen=True, gc=False):
     day_masks: tuple[int, ...]
     """For each shape of a year a mask, in which bit d stands for day d, counted from 0."""
 
-    def next(self, day: int) -> int | None:
-        """Return the first day of the set at or after ``day``; None if there is none before 2263."""
-        year = date.fromordinal(day + EPOCH_ORDINAL).year
-        start = date(year, 1, 1).toordinal() - EPOCH_ORDINAL
-        while year < _END_YEAR:
-            days = self.day_masks[_shape_index(year, start)] >> (day - start)
-            if days:
-                return day + lowest_bit(days)
-            start += 365 + isleap(year)
-            day = start
-            year += 1
-        return None
+    def count(self, first: int, end: int) -> int:
+        """Return how many days of the set are in [first, end)."""
+        total = 0
+        for year in years_between(first, end):
+            days = _range_mask(max(first - year.first_day, 0), end - year.first_day)
+            total += (self.day_masks[year.shape] & days).bit_count()
+        return total
 
+    def most_in_a_week(self) -> int:
+        """Return the most days that a week has, for a set that only depends on months and weekdays."""
+        return max((self.day_masks[0] >> day & 0b1111111).bit_count() for day in range(0, MAX_YEAR_DAYS, 7))
 
-def _shape_index(year: int, start: int) -> int:
-    """Return a year's shape, from 0 to 20. ``start`` is its first day."""
-    first_weekday = (start + 3) % 7  # Day 0 was a Thursday.
-    if isleap(year):
-        return first_weekday * 3 + 1
-    return first_weekday * 3 + (2 if isleap(year - 1) else 0)
+    def in_periods_with(self, count: int, *, by_month: bool) -> YearDays:
+        """Return the days of those months, or years, that have at least ``count`` days of the set."""
+        masks: list[int] = []
+        for days, year in zip(self.day_masks, _YEAR_SHAPES, strict=True):
+            periods = [days & month for month in year.month_masks] if by_month else [days]
+            masks.append(sum(period for period in periods if period.bit_count() >= count))
+        return YearDays(tuple(masks))
 
 
 @functools.lru_cache(maxsize=1024)
 def matching_year_days(parts: DayParts) -> YearDays | None:
     """Return the days that match all parts; None if there are none."""
-    shapes = tuple(_day_mask(parts, year) for year in _all_year_shapes())
+    shapes = tuple(_day_mask(parts, year) for year in _YEAR_SHAPES)
     return YearDays(shapes) if any(shapes) else None
 
 
-class _YearShape(msgspec.Struct, frozen=True, gc=False):
+class _YearShape(msgspec.Struct, frozen=True, gc=False, eq=False):
     """A year of one shape. Sets of its days are masks, in which bit 0 is 1 January."""
 
     first_weekday: int
@@ -78,57 +99,50 @@ class _YearShape(msgspec.Struct, frozen=True, gc=False):
     previous_length: int
     months: tuple[tuple[int, int], ...]
     """The first day of each month and of the next one."""
-    weekdays: tuple[int, ...]
-    """For each weekday, the mask of its days."""
-
-
-@functools.cache
-def _all_year_shapes() -> tuple[_YearShape, ...]:
-    """Return a year of each shape, in order."""
-    return tuple(_build_year_shape(first, kind == 1, kind == 2) for first in range(7) for kind in range(3))
+    month_masks: tuple[int, ...]
 
 
 def _build_year_shape(first: int, leap: bool, after_leap: bool) -> _YearShape:
-    length = 365 + leap
-    months = pairwise(accumulate((31, 28 + leap, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31), initial=0))
-    weekdays = [sum(1 << day for day in range((weekday - first) % 7, length, 7)) for weekday in range(7)]
-    return _YearShape(first, length, 365 + after_leap, tuple(months), tuple(weekdays))
+    months = tuple(pairwise(accumulate((31, 28 + leap, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31), initial=0)))
+    return _YearShape(first, 365 + leap, 365 + after_leap, months, tuple(_range_mask(*month) for month in months))
 
 
 def _day_mask(parts: DayParts, year: _YearShape) -> int:
     """Return the days of a year that match all given parts."""
     days = (1 << year.length) - 1
     if parts.months:
-        days &= sum(_range_mask(*year.months[month - 1]) for month in set(parts.months))
+        days &= _union(year.month_masks[month - 1] for month in parts.months)
     if parts.weeks:
         days &= _week_mask(parts, year)
     if parts.days_of_year:
-        days &= _mask_of(day - 1 if day > 0 else year.length + day for day in parts.days_of_year)
+        days &= _union(_day_bit(day, 0, year.length) for day in parts.days_of_year)
     if parts.days_of_month:
-        days &= _mask_of(
-            start + day - 1 if day > 0 else end + day
-            for start, end in year.months
-            for day in parts.days_of_month
-            if abs(day) <= end - start
-        )
+        days &= _union(_day_of_month_mask(day, year) for day in parts.days_of_month)
     if parts.weekdays:
-        days &= _weekday_mask(parts, year)
+        by_month = parts.by_month or bool(parts.months)
+        days &= _union(_weekday_mask(weekday, nth, year, by_month) for weekday, nth in parts.weekdays)
     return days
 
 
-def _weekday_mask(parts: DayParts, year: _YearShape) -> int:
-    """Return the matching weekdays: all of them, or only the nth of a month or year."""
-    ranges = [(0, year.length)]
-    if parts.by_month or parts.months:
-        ranges = [year.months[month - 1] for month in parts.months or range(1, 13)]
-    days = 0
-    for weekday, nth in parts.weekdays:
-        for start, end in ranges:
-            if not nth:
-                days |= year.weekdays[weekday]
-            elif start <= (day := _nth_weekday(year, start, end, weekday, nth)) < end:
-                days |= 1 << day
-    return days
+def _day_bit(day: int, start: int, end: int) -> int:
+    """Return the mask of a day of [start, end), counted from 1, or from the end if negative. It can be empty."""
+    return 1 << (start + day - 1 if day > 0 else end + day) if abs(day) <= end - start else 0
+
+
+@functools.cache
+def _day_of_month_mask(day: int, year: _YearShape) -> int:
+    return sum(_day_bit(day, start, end) for start, end in year.months)
+
+
+@functools.cache
+def _weekday_mask(weekday: int, nth: int, year: _YearShape, by_month: bool) -> int:
+    """Return the days with a weekday: all of them, or only the nth of each month or of the year."""
+    if not nth:
+        return sum(1 << day for day in range((weekday - year.first_weekday) % 7, year.length, 7))
+    ranges = year.months if by_month else [(0, year.length)]
+    return sum(
+        1 << day for start, end in ranges if start <= (day := _nth_weekday(year, start, end, weekday, nth)) < end
+    )
 
 
 def _nth_weekday(year: _YearShape, start: int, end: int, weekday: int, nth: int) -> int:
@@ -163,5 +177,9 @@ def _range_mask(start: int, end: int) -> int:
     return (1 << end) - (1 << start)
 
 
-def _mask_of(days: Iterable[int]) -> int:
-    return sum(1 << day for day in set(days) if day >= 0)
+def _union(masks: Iterable[int]) -> int:
+    return functools.reduce(or_, masks)
+
+
+_YEAR_SHAPES: Final = tuple(_build_year_shape(first, kind == 1, kind == 2) for first in range(7) for kind in range(3))
+EVERY_DAY: Final = YearDays(tuple((1 << year.length) - 1 for year in _YEAR_SHAPES))

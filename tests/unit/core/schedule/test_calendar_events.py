@@ -268,7 +268,7 @@ def test_a_file() -> None:
         (event("SUMMARY:x"), "event 1: DTSTART … missing … (line 1"),
         (event("DTSTART:20260101") + event("DTSTART:24.12.2026", "SUMMARY:Eve\\, off"), "(line 4, 'Eve, off')"),
         (event("DTSTART:20260101T000000", "RRULE:FREQ=DAYLY"), "event 1: RRULE: FREQ 'DAYLY'"),
-        (event("DTSTART:20260106T000000", "RRULE:FREQ=DAILY;INTERVAL=7;BYDAY=MO"), "RRULE: nothing matches"),
+        (event("DTSTART:20260106T000000", "RRULE:FREQ=DAILY;INTERVAL=7;BYDAY=MO"), "RRULE: no time … matches"),
         (event("DTSTART:20260102", "DTEND:20260101"), "DTEND … before DTSTART"),
         (event("DTSTART:20260102", "DURATION:2h"), "PT2H30M"),
         (event("DTSTART;TZID=Mars:20260102T000000"), "'Mars' … VTIMEZONE … IANA"),

@@ -278,3 +278,32 @@ def test_any_text_is_quickly_valid_or_rejected(text, job, hash):
     except ScheduleError:
         pass
     assert time.perf_counter() - began < 5
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        "DAILY;BYSETPOS=5",
+        "HOURLY;BYMINUTE=1,2;BYSETPOS=-3",
+        "WEEKLY;BYDAY=MO,TU;BYSETPOS=3",
+        "MONTHLY;INTERVAL=12;BYMONTHDAY=29,30,31;BYSETPOS=3",
+        "YEARLY;BYDAY=MO;BYSETPOS=54",
+        "YEARLY;INTERVAL=4;BYMONTH=2;BYMONTHDAY=29",
+        "HOURLY;INTERVAL=168;BYDAY=MO",
+        "SECONDLY;INTERVAL=2;BYSECOND=1,3",
+        "WEEKLY;INTERVAL=9999999;BYDAY=MO",
+    ],
+)
+def test_a_rule_that_never_matches_is_refused_alone_and_harmless_beside_another(rule):
+    text = f"DTSTART:20260407T090000 RRULE:FREQ={rule}"
+    with pytest.raises(ScheduleError, match="never runs"):
+        parse(text, "UTC")
+    assert local(f"{text} RRULE:FREQ=DAILY") == local("0 9 * * *")
+
+
+def test_a_search_does_not_give_up_on_a_rare_rule():
+    """Each period is one second later in its day than the one before, so it takes 86,400 to be back at midnight."""
+    start = datetime(2000, 1, 1)  # noqa: DTZ001 - the clock of no zone
+    schedule = parse("DTSTART:20000101T000000 RRULE:FREQ=SECONDLY;INTERVAL=86401;BYHOUR=0;BYMINUTE=0;BYSECOND=0", "UTC")
+    assert fires_of(schedule, start, 2) == [start + timedelta(days=86_401)]
+    assert fires_of(schedule, start - timedelta(days=1), 1) == [start]
