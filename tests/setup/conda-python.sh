@@ -3,25 +3,20 @@
 # old C library, so it lacks functions that Debian's Python has.
 set -eu
 . tests/setup/lib
+. tests/setup/lib-conda
 locks="requirements-build.txt requirements.txt requirements-dev.txt"
 version=$(sed -n 's/.*"Programming Language :: Python :: \(3\.[0-9]*\)".*/\1/p' pyproject.toml | tail -n 1)
 # shellcheck disable=SC2086 # a list of names
 key="$key $version $(cat $locks | cksum)"
 
 bring() {
-    command -v micromamba || {
-        say "install micromamba, which downloads this Python from conda-forge"
-        return 1
-    }
-    micromamba create --quiet --yes --root-prefix "$root/mamba" --prefix "$root/python" \
-        --override-channels --channel conda-forge "python=$version" pip
-    rm -r "$root/mamba"
+    install_from_conda_forge "python=$version" pip
     for lock in $locks; do
-        "$root/python/bin/python" -I -m pip install --quiet --root-user-action ignore \
+        "$root/conda/bin/python" -I -m pip install --quiet --root-user-action ignore \
             --require-hashes --no-deps --no-build-isolation -r "$lock"
     done
     chmod -R a+rX "$root" # the tests run it as another user
-    starter conda-python "exec $root/python/bin/python"
+    starter conda-python "exec $root/conda/bin/python"
 }
 
 works() {

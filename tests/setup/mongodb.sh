@@ -1,16 +1,17 @@
 #!/bin/sh
-# A server of MongoDB's wire protocol, a program in Java that Maven brings.
+# MongoDB, as conda-forge has it.
 set -eu
 . tests/setup/lib
-after=java
+. tests/setup/lib-conda
 
 bring() {
-    bring_java_program "$1" '-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xmx384m MongoOnLoopback'
+    install_from_conda_forge mongodb=8.0
+    starter mongod "exec $root/conda/bin/mongod"
 }
 
 works() {
     port=$(free_port)
-    listens "$port" mongodb-server 127.0.0.1 "$port"
+    listens "$port" mongod --dbpath . --bind_ip 127.0.0.1 --port "$port" --nounixsocket
 }
 
-provide mongodb-server
+provide mongod

@@ -175,7 +175,16 @@ class MariaDb(Database):
     def command(self) -> Sequence[str]:
         listen = [f"--bind-address={HOST}", f"--port={self.port}", f"--socket={self.data}/socket"]
         pid = f"--pid-file={self.data}/pid"
-        return [*self._wrapper, "mariadbd", "--no-defaults", *self._folders, *listen, pid, *_SMALL]
+        return [
+            *self._wrapper,
+            "mariadbd",
+            "--no-defaults",
+            *self._folders,
+            *listen,
+            pid,
+            *_SMALL,
+            "--skip-name-resolve",
+        ]
 
     def healthy(self) -> bool:
         return super().healthy() and "ready for connections" in self.log.read_text().rpartition("Starting MariaDB")[2]
@@ -184,24 +193,43 @@ class MariaDb(Database):
         return f"mysql://root@{self.address}/{name}"
 
 
-class MongoDb(Database):
-    """A server that loses its data when it stops."""
+class MySql(Database):
+    label = "mysql"
+    unprivileged = True
 
+    def __init__(self, folder: Path, *options: str, disk: bool = False) -> None:
+        super().__init__(folder, *options, disk=disk)
+        folders = [f"--datadir={self.data}/db", f"--tmpdir={self.data}"]
+        self._program = ["mysqld-8.4", "--no-defaults", *folders, *_SMALL, "--performance-schema=OFF"]
+        self._run(*self._program, "--initialize-insecure")
+
+    def command(self) -> Sequence[str]:
+        listen = [f"--bind-address={HOST}", f"--port={self.port}", f"--socket={self.data}/socket", "--mysqlx=OFF"]
+        return [*self._wrapper, *self._program, *listen]
+
+    def healthy(self) -> bool:
+        return super().healthy() and "ready for connections" in self.log.read_text().rpartition("starting as")[2]
+
+    def dsn(self, name: str) -> str:
+        return f"mysql://root@{self.address}/{name}"
+
+
+class MongoDb(Database):
     label = "mongodb"
 
     def command(self) -> Sequence[str]:
-        return ["mongodb-server", HOST, self.port]
+        listen = [f"--bind_ip={HOST}", f"--port={self.port}", "--nounixsocket"]
+        small = ["--wiredTigerCacheSizeGB=0.25", "--setParameter=diagnosticDataCollectionEnabled=false"]
+        return ["mongod", f"--dbpath={self.data}", *listen, *small]
+
+    def healthy(self) -> bool:
+        return super().healthy() and "Waiting for connections" in self.log.read_text().rpartition("MongoDB starting")[2]
 
     def dsn(self, name: str) -> str:
         return f"mongodb://{self.address}/{name}"
 
 
-_SMALL = (
-    "--innodb-log-file-size=8M",
-    "--innodb-buffer-pool-size=32M",
-    "--innodb-flush-log-at-trx-commit=2",
-    "--skip-name-resolve",
-)
+_SMALL = ("--innodb-log-file-size=8M", "--innodb-buffer-pool-size=32M", "--innodb-flush-log-at-trx-commit=2")
 """Options that keep the server small."""
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 import ssl
 from collections.abc import Collection
 from functools import lru_cache
@@ -34,8 +35,6 @@ class MysqlConnection(RowByRowConnection):
     """MySQL's dialect. Strings are sent as bytes, because the tables store them as bytes."""
 
     join = "STRAIGHT_JOIN"
-    on_conflict = "ON DUPLICATE KEY UPDATE"
-    new_value = "VALUES({column})"
     contains = "locate(:text, data) > 0"
     # `lower` ignores binary strings, so they are converted to latin1, in which any bytes are valid.
     contains_any_case = (
@@ -47,6 +46,10 @@ class MysqlConnection(RowByRowConnection):
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
+        if has_row_aliases(connection.get_server_info()):
+            self.on_conflict, self.new_value = "AS new ON DUPLICATE KEY UPDATE", "new.{column}"
+        else:
+            self.on_conflict, self.new_value = "ON DUPLICATE KEY UPDATE", "VALUES({column})"
 
     def hint(self, index: str | None) -> str:
         return f" FORCE INDEX ({index or 'PRIMARY'})"
@@ -75,6 +78,13 @@ class MysqlConnection(RowByRowConnection):
 
     def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
         return f"{column} IN :{column}s", {f"{column}s": tuple(map(_encode_value, values))}
+
+
+@lru_cache
+def has_row_aliases(server_version: str) -> bool:
+    """Return whether an INSERT can name its new row. MySQL can from 8.0.19, and its later versions answer each use of
+    the function VALUES() with a warning. MariaDB only has that function."""
+    return "MariaDB" not in server_version and [*map(int, re.findall(r"\d+", server_version))] >= [8, 0, 19]
 
 
 @lru_cache(maxsize=2048)

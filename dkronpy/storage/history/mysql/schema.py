@@ -92,6 +92,14 @@ def _text_sql(column: str) -> str:
     return f"convert({column} USING utf8mb4)"
 
 
+def _output_sql(data: str) -> str:
+    """Return the SQL that converts the end of an output to text. MySQL converts nothing if one byte is not UTF-8, so
+    the rest of a character that was cut in two is skipped, and other such output is read as Latin-1."""
+    first, second, third = (f"(ascii(substr({data}, {n}, 1)) BETWEEN 128 AND 191)" for n in (1, 2, 3))
+    whole_characters = f"substr({data}, 1 + {first} * (1 + {second} * (1 + {third})))"
+    return f"coalesce({_text_sql(whole_characters)}, {_text_sql(f'convert({data} USING latin1)')})"
+
+
 def _time_sql(ns: str) -> str:
     """Return the SQL that converts nanoseconds to a time in UTC, whatever the session's time zone is."""
     return f"TIMESTAMP '1970-01-01 00:00:00' + INTERVAL ({ns}) DIV 1000 MICROSECOND"
@@ -124,8 +132,7 @@ CREATE VIEW runs AS SELECT
         greatest({_json_int("started")} - coalesce({_json_int("fire")}, e.grp), 0) / 1e9, NULL) AS delay,
     ({_json_int("finished")} - {_json_int("started")}) / 1e9 AS duration,
     coalesce({_json_text("reported")}, '') AS external_id,
-    coalesce({_text_sql("concat(coalesce(one.data, ''), last.data)")},
-        {_text_sql("convert(concat(coalesce(one.data, ''), last.data) USING latin1)")}) AS output
+    {_output_sql("concat(coalesce(one.data, ''), last.data)")} AS output
 FROM execution AS e
 LEFT JOIN output AS last ON {same_key("last", "e")}
     AND last.start = (SELECT max(p.start) FROM output AS p WHERE {same_key("p", "e")})

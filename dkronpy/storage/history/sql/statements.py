@@ -35,8 +35,8 @@ class SqlConnection(ABC):
     """The kind of join that looks up a table's rows for each row on the left side, instead of scanning the table."""
     merges_ranges: ClassVar = False
     """Whether the database merges a union of ordered ranges without reading them to the end."""
-    on_conflict: ClassVar = "ON CONFLICT ({key}) DO UPDATE SET"
-    new_value: ClassVar = "excluded.{column}"
+    on_conflict = "ON CONFLICT ({key}) DO UPDATE SET"
+    new_value = "excluded.{column}"
     """In an upsert, the value that was to be inserted."""
     contains: ClassVar[str]
     """The condition that the column `data` contains the bytes `:text`."""

@@ -21,7 +21,7 @@ from dkronpy.features.migration.sources.dsari.runs import RUN_COLUMNS, DsariRun,
 from dkronpy.storage.history.mysql.history import connect_options
 from tests.support.migration.dsari_data import ZONE, DsariHome
 from tests.support.servers import shared
-from tests.support.storage.databases import MariaDb, MongoDb, Postgres, fresh
+from tests.support.storage.databases import MariaDb, MongoDb, MySql, Postgres, fresh
 
 Rows = list[tuple[Any, ...]]
 
@@ -71,7 +71,7 @@ def postgresql(rows: Rows) -> tuple[str, str]:
 
 def mysql(rows: Rows) -> tuple[str, str]:
     base = fresh()
-    dsn = shared(MariaDb).dsn(base)
+    dsn = shared(MySql).dsn(base)
 
     async def fill() -> None:
         connection = await asyncmy.connect(**{**connect_options(dsn), "db": None})
@@ -108,7 +108,7 @@ def test_reads_the_same_runs(home: DsariHome, fill: Callable[[Rows], tuple[str, 
         assert not [*read_rows(place, "runs", ["run_id"], timezone, round(rows[-1][4] + 3 * 3600) * SECOND)]
 
 
-@pytest.mark.needs("mongodb-server")
+@pytest.mark.needs("mongod")
 def test_reads_mongodb(home: DsariHome) -> None:
     """MongoDB keeps milliseconds, and the data as objects."""
     dsn = shared(MongoDb).dsn(fresh())

@@ -23,7 +23,7 @@ from dkronpy.storage.history.store.history import StoreHistory
 from tests.conftest import sample
 from tests.support.machine import MEMORY
 from tests.support.servers import shared
-from tests.support.storage.databases import MariaDb, MongoDb, Postgres, fresh
+from tests.support.storage.databases import MariaDb, MongoDb, MySql, Postgres, fresh
 from tests.support.storage.etcd import Etcd
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
@@ -110,9 +110,10 @@ class InPostgres(Borrowed, PostgresHistory):
 
 class InMariaDb(Borrowed, MysqlHistory):
     spare: ClassVar[list[str]] = []
+    server: ClassVar[type[MariaDb | MySql]] = MariaDb
 
     def __init__(self, limit: OutputLimit) -> None:
-        super().__init__(shared(MariaDb).dsn(self.take_place()), output_limit=limit)
+        super().__init__(shared(self.server).dsn(self.take_place()), output_limit=limit)
 
     async def make_place(self) -> None:
         connection = await asyncmy.connect(**{**connect_options(self._dsn), "db": None})
@@ -124,6 +125,11 @@ class InMariaDb(Borrowed, MysqlHistory):
         async with self._connections.use() as connection, connection.cursor() as cursor:
             for table in TABLES:
                 await cursor.execute(f"DELETE FROM {table}")
+
+
+class InMySql(InMariaDb):
+    spare: ClassVar[list[str]] = []
+    server = MySql
 
 
 class InMongoDb(Borrowed, MongoHistory):
@@ -149,6 +155,7 @@ HISTORIES: dict[str, Callable[[Path, OutputLimit], History]] = {
     "replicated": lambda folder, limit: OnlyMember(folder / "history.db", limit),
     "postgresql": lambda _, limit: InPostgres(limit),
     "mariadb": lambda _, limit: InMariaDb(limit),
+    "mysql": lambda _, limit: InMySql(limit),
     "mongodb": lambda _, limit: InMongoDb(limit),
 }
 """Functions that return an empty history, given a new folder and how much output to keep."""
@@ -159,9 +166,9 @@ T0 = 1_700_000_000 * SECOND
 """2023-11-14T22:13:20Z."""
 
 
-FAR = ("etcd", "replicated", "postgresql", "mariadb", "mongodb")
+FAR = ("etcd", "replicated", "postgresql", "mariadb", "mysql", "mongodb")
 """Histories whose writes go to servers."""
-DATABASES = ("sqlite", "postgresql", "mariadb", "mongodb")
+DATABASES = ("sqlite", "postgresql", "mariadb", "mysql", "mongodb")
 
 
 @pytest.fixture(scope="module", params=HISTORIES)

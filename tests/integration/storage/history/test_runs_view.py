@@ -69,7 +69,7 @@ RUNS = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize("make_database", ["sqlite", "postgresql", "mariadb"], indirect=True)
+@pytest.mark.parametrize("make_database", ["sqlite", "postgresql", "mariadb", "mysql"], indirect=True)
 async def test_shows_every_run(make_database: Make) -> None:
     async with make_database() as history:
         await history.write([*RUNS, ran("b", T0, ExecutionState.RUNNING)], [piece(RUNS[0], 0, "é\n".encode())])
@@ -98,7 +98,7 @@ def expected(run: Execution, **computed: Any) -> dict[str, Any]:
     }  # fmt: skip
 
 
-@pytest.mark.parametrize("make_database", ["sqlite", "postgresql", "mariadb"], indirect=True)
+@pytest.mark.parametrize("make_database", ["sqlite", "postgresql", "mariadb", "mysql"], indirect=True)
 async def test_any_output_is_text(make_database: Make) -> None:
     """Outputs that are no UTF-8, that have lost their beginning, that consist of pieces or have been replaced."""
     async with make_database(lambda job: 7 if job == "cut" else 256_000) as history:

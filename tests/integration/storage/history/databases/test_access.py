@@ -16,10 +16,11 @@ from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory,
 from dkronpy.storage.history.options import HistoryOptions
 from dkronpy.storage.history.postgresql.history import PostgresHistory
 from dkronpy.storage.history.server import HistoryUnavailableError
+from tests.conftest import sample
 from tests.integration.storage.history.conftest import T0, ran
 from tests.support.certificates import Authority
 from tests.support.servers import shared
-from tests.support.storage.databases import NOBODY, Database, MariaDb, MongoDb, Postgres, fresh
+from tests.support.storage.databases import NOBODY, Database, MariaDb, MongoDb, MySql, Postgres, fresh
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Awaitable, Callable
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     ChangePassword = Callable[[str], Awaitable[object]]
 
 
-pytestmark = pytest.mark.needs("postgres", "mariadbd", "mongodb-server")
+pytestmark = pytest.mark.needs("postgres", "mariadbd", "mongod")
 
 
 def certify(server: Database, folder: Path) -> Authority:
@@ -65,7 +66,7 @@ class Guarded:
         return self.kind(options.url, password=options.current_password)
 
 
-@pytest.fixture(params=["postgresql", "mariadb"])
+@pytest.fixture(params=sample(["postgresql", "mariadb", "mysql"], "postgresql", "mariadb"))
 async def guarded(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncGenerator[Guarded]:
     if request.param == "postgresql":
         server: Any = Postgres(tmp_path)
@@ -94,7 +95,7 @@ async def guarded(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncGenera
             yield Guarded(PostgresHistory, url, tmp_path, authority, change)
             await connection.close()
         return
-    server = MariaDb(tmp_path)
+    server = (MySql if request.param == "mysql" else MariaDb)(tmp_path)
     authority = certify(server, tmp_path)
     server._options = (
         *("--ssl-ca", f"{server.data}/ca.pem", "--ssl-cert", f"{server.data}/server.pem"),

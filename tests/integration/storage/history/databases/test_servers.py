@@ -24,6 +24,7 @@ from tests.integration.storage.history.conftest import (
     T0,
     TABLES,
     Borrowed,
+    InMySql,
     InPostgres,
     idle,
     piece,
@@ -43,7 +44,7 @@ URLS = {
 }
 
 
-@pytest.fixture(params=["postgresql", "mariadb", "mongodb"])
+@pytest.fixture(params=["postgresql", "mariadb", "mysql", "mongodb"])
 async def history(request: pytest.FixtureRequest) -> AsyncGenerator[Borrowed]:
     made = HISTORIES[request.param](Path(), lambda _: 1000)
     assert isinstance(made, Borrowed)
@@ -139,6 +140,22 @@ async def test_rejects_a_newer_schema(history: Borrowed) -> None:
         await history.count(ExecutionQuery())
 
 
+@pytest.mark.parametrize("name", ["mariadb", "mysql"])
+async def test_no_statement_gets_a_warning(name: str, caplog: pytest.LogCaptureFixture) -> None:
+    """The driver logs each warning of the server, so it would fill the agent's log."""
+    history = HISTORIES[name](Path(), lambda _: 1000)
+    assert isinstance(history, Borrowed)
+    await history.open()
+    run = ran("a", T0, reported="id", output_size=8)
+    await history.write([ran("a", T0, ExecutionState.RUNNING), idle("a", T0 - 1)], [piece(run, 0, b"\xfftex")])
+    await history.write([run, ran("a", T0 + 1)], [piece(run, 4, b"more")])
+    assert await history.get(*run.key) == run
+    assert (await history.daily_counts(1, today="2023-11-14"))[0].success == 2
+    await history.close()
+    history.give_back()
+    assert caplog.messages == []
+
+
 async def test_rejects_the_tables_of_another_program() -> None:
     place = fresh()
     postgres = PostgresHistory(shared(Postgres).dsn(place))
@@ -154,6 +171,25 @@ async def test_rejects_the_tables_of_another_program() -> None:
     with pytest.raises(HistoryError, match="belongs to another program"):
         await mongo.open()
     await mongo.close()
+
+
+@pytest.mark.parametrize("name", ["mysql"])
+async def test_a_password_without_tls(name: str) -> None:
+    """At a user's first login, MySQL wants the password itself, encrypted with the server's key."""
+    history = HISTORIES[name](Path(), lambda _: 1000)
+    assert isinstance(history, InMySql)
+    await history.open()
+    user = fresh()
+    async with history._connections.use() as connection:
+        await MysqlConnection(connection).fetch(f"CREATE USER {user} IDENTIFIED BY 'geheim'")
+        await MysqlConnection(connection).fetch(f"GRANT ALL ON {history.place}.* TO {user}")
+    await history.write([ran("a", T0)], [])
+    await history.close()
+    theirs = MysqlHistory(history._dsn.replace("root@", f"{user}:geheim@"))
+    await theirs.open()
+    assert await theirs.count(ExecutionQuery()) == 1
+    await theirs.close()
+    history.give_back()
 
 
 async def test_connection_errors_do_not_contain_the_password() -> None:
@@ -197,10 +233,10 @@ async def scans(history: Borrowed, connection: Any, statement: str, parameters: 
         rows = await PostgresConnection(connection).fetch(f"EXPLAIN {statement}", **parameters)
         return [row[0] for row in rows if "Seq Scan" in row[0]]
     rows = await MysqlConnection(connection).fetch(f"EXPLAIN {statement}", **parameters)
-    return [str(row) for row in rows if row[3] == "ALL" and row[2] in TABLES]
+    return [str(row) for row in rows if "ALL" in row[3:5] and row[2] in TABLES]  # MySQL has one more column
 
 
-@pytest.mark.parametrize("name", ["postgresql", "mariadb"])
+@pytest.mark.parametrize("name", ["postgresql", "mariadb", "mysql"])
 async def test_every_statement_uses_an_index(name: str) -> None:
     """With a few thousand rows, no statement that reads or prunes scans a whole table."""
     history = HISTORIES[name](Path(), lambda _: 1000)

@@ -20,7 +20,7 @@ from tests.support.storage.databases import MongoDb, fresh
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator
 
-pytestmark = pytest.mark.needs("mongodb-server")
+pytestmark = pytest.mark.needs("mongod")
 
 CONCERN = {"code": 64, "codeName": "WriteConcernFailed", "errmsg": "waiting for replication timed out"}
 RUN = ran("a", T0)
