@@ -18,7 +18,8 @@ import msgspec
 from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
-from dkronpy.executors.sql.transaction import UNCONFIRMED_COMMIT_REASON, ChangeCount, Row, RowResult, SqlTransaction
+from dkronpy.executors.sql import transaction as base
+from dkronpy.executors.sql.transaction import ChangeCount, Row, RowResult, SqlTransaction
 from dkronpy.plugins.options import Secret
 
 # ---- Writes rows as text.
@@ -199,11 +200,14 @@ class FailConditionCheck:
                 self._problem = f"fail_if: {self._condition.column} is {format_value(value)}"
                 return
 
-    def find_problem(self, count: int) -> str:
-        """Return why the run fails, or "". Call this after all `count` rows were scanned."""
-        if self._condition is not None and self._column_index is None and self._condition.is_met_by(count):
-            return f"fail_if: rows is {count}"
-        return self._problem
+    def find_problem(self, count: int | None) -> str:
+        """Return why the run fails, or "". Call this after all rows were scanned. `count` is the value of `rows`.
+        Raises Failed if the condition needs it and it is unknown."""
+        if self._condition is None or self._column_index is not None:
+            return self._problem
+        if count is None:
+            raise base.make_guard_failure("the database does not count the rows of such a statement")
+        return f"fail_if: rows is {count}" if self._condition.is_met_by(count) else ""
 
 
 # ---- The job's options.
@@ -245,6 +249,12 @@ class SqlOptions(ExecutorOptions, frozen=True):
         """The most rows to read. One more than the limit shows whether rows were left out. `fail_if` needs all rows."""
         return sys.maxsize if self.fail_if else self.limit + 1
 
+    @property
+    def limits_rows(self) -> bool:
+        """Whether `fail_if` makes the run fail for too many rows, as `rows > 10` and `rows != 1` do."""
+        condition = parse_condition(self.fail_if) if self.fail_if else None
+        return condition is not None and condition.column == _ROW_COUNT_NAME and condition.is_met_by(sys.maxsize)
+
 
 # ---- The executor.
 
@@ -264,14 +274,16 @@ class Sql(Executor[SqlOptions]):
         async with import_module(f"dkronpy.executors.sql.{name}").transaction(self.options) as transaction:
             changed: ChangeCount | None = None
             try:
+                if self.options.limits_rows:
+                    await transaction.prepare_for_limit(self.options.statement)
                 result = await transaction.execute(self.options.statement)
                 if isinstance(result, ChangeCount):
                     changed = result
-                await self._handle_result(result)
+                await self._handle_result(transaction, result)
                 await transaction.commit()
             except BaseException:
                 if reason := await transaction.abandon():
-                    if reason != UNCONFIRMED_COMMIT_REASON:
+                    if reason != base.UNCONFIRMED_COMMIT_REASON:
                         _print_change_count(changed)
                     _print(f"dkron: changes may remain: {reason}")
                 elif changed is not None or _WRITE_STATEMENT_PATTERN.search(self.options.statement):
@@ -279,15 +291,15 @@ class Sql(Executor[SqlOptions]):
                 raise
             _print_change_count(changed)
 
-    async def _handle_result(self, result: RowResult | ChangeCount) -> None:
+    async def _handle_result(self, transaction: SqlTransaction, result: RowResult | ChangeCount) -> None:
         """Print the result's rows. Raises Failed if the result meets the job's `fail_if` condition."""
         if isinstance(result, RowResult):
             check = FailConditionCheck(self.options.fail_if, result.columns)
             count = await self._print_rows(result, check)
         else:
             check = FailConditionCheck(self.options.fail_if)
-            count = result.count or 0
-        if problem := check.find_problem(count):
+            count = result.count
+        if problem := check.find_problem(await transaction.count_rows(count)):
             raise Failed(problem)
 
     async def _print_rows(self, result: RowResult, check: FailConditionCheck) -> int:

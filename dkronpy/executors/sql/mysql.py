@@ -5,20 +5,27 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Sequence
 from contextlib import asynccontextmanager, closing, suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Literal, TypeVar
 
 import asyncmy
 from asyncmy import errors
-from asyncmy.cursors import Cursor, SSCursor
+from asyncmy.cursors import SSCursor
 
 from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
+from dkronpy.executors.sql.mysql_words import find_changed_tables, split_statements
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
 from dkronpy.storage.history.mysql.history import connect_options
 
 _INCOMPLETE_ROLLBACK_CODE: Final = 1196
 _DEADLOCK_CODE: Final = 1213
 _NO_SAVEPOINT_CODE: Final = 1305
+_READ_ONLY_CODE: Final = 1792
+_TABLES_WITHOUT_TRANSACTIONS_SQL: Final = """
+    SELECT table_name FROM information_schema.tables JOIN information_schema.engines USING (engine)
+    WHERE transactions = 'NO' AND lower(table_name) IN %(names)s
+    AND (table_schema = database() OR lower(table_schema) IN %(names)s)
+"""
 
 T = TypeVar("T")
 
@@ -44,12 +51,6 @@ def _error_text(error: Exception) -> object:
     return error.args[-1] if error.args else error
 
 
-async def _skip_rest(cursor: Cursor) -> None:
-    """Read and drop the remaining rows, and the results of all later statements."""
-    while (cursor.description and await cursor.fetchmany(FETCH_BATCH_ROWS)) or await cursor.nextset():
-        pass
-
-
 def _forget_rows(connection: Any) -> None:
     """Mark the result as read. After an error among the rows, older versions of asyncmy expect more rows, and warn."""
     if connection._result is not None:
@@ -62,11 +63,26 @@ class _MysqlTransaction(SqlTransaction):
     def __init__(self, connection: asyncmy.Connection, parameters: dict[str, Any]) -> None:
         self._connection = connection
         self._parameters = parameters
-        self._cursor = connection.cursor(SSCursor)
+        self._cursor: Any = connection.cursor(SSCursor)
         self._reading: asyncio.Future[Any] | None = None
         self._ended = False
         """Whether the server has sent its whole response, or an error."""
-        self._deadlock = False
+        self._nothing_to_undo = True
+        self._read_only = False
+        self._statement = ""
+        self._returned_rows = 0
+        self._changed_rows = 0
+
+    async def prepare_for_limit(self, statement: str) -> None:
+        """Refuse tables without transactions. Let SQL whose changes could not be counted or undone only read."""
+        await super().prepare_for_limit(statement)
+        async with self._connection.cursor() as cursor:
+            if not (names := find_changed_tables(statement)):
+                self._read_only = True
+                await cursor.execute("ROLLBACK; SET SESSION TRANSACTION READ ONLY; SAVEPOINT dkron")
+            elif await cursor.execute(_TABLES_WITHOUT_TRANSACTIONS_SQL, {"names": tuple(names)}):
+                (table,) = await cursor.fetchone()
+                raise base.make_guard_failure(f"the table {table} has no transactions, so changes could not be undone")
 
     async def _read(self, response: Awaitable[T]) -> T:
         """Await a response. If the caller is cancelled, it is still read, so that the connection stays usable."""
@@ -75,24 +91,51 @@ class _MysqlTransaction(SqlTransaction):
             return await asyncio.shield(reading)
         except errors.MySQLError as error:
             self._ended = True
-            self._deadlock = error.args[:1] == (_DEADLOCK_CODE,)
+            refused = self._read_only and error.args[:1] == (_READ_ONLY_CODE,)
+            # A deadlock has undone the transaction, with its savepoint.
+            self._nothing_to_undo = refused or error.args[:1] == (_DEADLOCK_CODE,)
+            if refused:
+                reason = "MySQL can only count and undo the changes of INSERT, UPDATE, DELETE and REPLACE"
+                raise base.make_guard_failure(reason) from error
             raise
+
+    async def _fetch_batch(self) -> Sequence[Row]:
+        batch = await self._cursor.fetchmany(FETCH_BATCH_ROWS)
+        self._returned_rows += len(batch)
+        return batch
+
+    async def _skip_rest(self) -> None:
+        """Count and drop the remaining rows, and the results of all later statements."""
+        cursor = self._cursor
+        while True:
+            if cursor.description and await self._fetch_batch():
+                continue
+            if not await cursor.nextset():
+                return
+            if not cursor.description:
+                self._changed_rows += cursor.rowcount
 
     async def _finish(self) -> None:
         """Wait for the statements after the first one."""
-        await self._read(_skip_rest(self._cursor))
+        await self._read(self._skip_rest())
         self._ended = True
 
     async def execute(self, statement: str) -> RowResult | ChangeCount:
+        self._statement = statement
+        self._nothing_to_undo = False
         count = await self._read(self._cursor.execute(statement))
         columns: Sequence[Sequence[str]] | None = self._cursor.description
         if columns is not None:
             return RowResult([column[0] for column in columns], self._fetch_batches())
+        self._changed_rows = count
         await self._finish()
-        return ChangeCount(count)
+        return ChangeCount(self._changed_rows)
+
+    async def count_rows(self, reported: int | None) -> int | None:
+        return max(self._returned_rows, self._changed_rows)
 
     async def _fetch_batches(self) -> AsyncIterator[Sequence[Row]]:
-        while batch := await self._read(self._cursor.fetchmany(FETCH_BATCH_ROWS)):
+        while batch := await self._read(self._fetch_batch()):
             yield batch
         await self._finish()
 
@@ -102,11 +145,16 @@ class _MysqlTransaction(SqlTransaction):
         await self._connection.commit()
 
     async def abandon(self) -> str:
-        if self._no_rollback_reason or self._deadlock:  # a deadlock has undone the transaction, with its savepoint
+        if self._no_rollback_reason or self._nothing_to_undo:
             return self._no_rollback_reason
         try:
+            is_mariadb = "MariaDB" in self._connection.get_server_info()
+            # MySQL takes an interrupted SLEEP() for a success, and would go on with the next statement.
+            if not self._ended and not is_mariadb and len(split_statements(self._statement)) > 1:
+                await self._kill("CONNECTION")
+                return "MySQL was stopped amid several statements, and does not say whether it had committed any"
             if not self._ended:
-                await self._interrupt()
+                await self._kill("QUERY")
             _forget_rows(self._connection)
             await self._connection.query("ROLLBACK TO SAVEPOINT dkron")
             warnings: Sequence[Row] = await self._connection.show_warnings() or ()
@@ -118,11 +166,11 @@ class _MysqlTransaction(SqlTransaction):
             return "tables without transactions, such as those of MyISAM, can't be rolled back"
         return ""
 
-    async def _interrupt(self) -> None:
+    async def _kill(self, what: Literal["QUERY", "CONNECTION"]) -> None:
         """Kill the statement, which would keep running after a disconnect, and read the rest of its response."""
         with closing(await asyncmy.connect(**self._parameters)) as other:
-            await other.query(f"KILL QUERY {self._connection.thread_id()}")
+            await other.query(f"KILL {what} {self._connection.thread_id()}")
         with suppress(errors.MySQLError):  # the statement now fails as interrupted
             if self._reading is not None:
                 await self._reading
-            await _skip_rest(self._cursor)
+            await self._skip_rest()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import operator
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import asynccontextmanager
@@ -20,6 +21,19 @@ _SERVER_PATTERN: Final = re.compile(r"\w+://(?:[^/?#]*@)?([^/?#@]+)(?:[/?][^@]*)
 """Finds the host and port in a URL. It doesn't match if a later @ shows that they could be part of a password."""
 _NEEDS_AUTOCOMMIT_ERRORS: Final = (asyncpg.ActiveSQLTransactionError, asyncpg.InvalidTransactionTerminationError)
 """Inside a transaction, VACUUM and procedures that commit by themselves fail with these errors."""
+
+_CHANGE_COUNTERS_SQL: Final = """
+    SELECT coalesce(sum(n_tup_ins), 0), coalesce(sum(n_tup_upd), 0), coalesce(sum(n_tup_del), 0)
+    FROM pg_stat_xact_user_tables WHERE schemaname !~ '^pg_temp_'
+"""
+_HAS_UNCOUNTED_CHANGES_SQL: Final = """
+    SELECT count(*) > 0 FROM pg_locks LEFT JOIN pg_class ON pg_class.oid = relation
+    WHERE pid = pg_backend_pid() AND locktype = 'relation' AND relpersistence IS DISTINCT FROM 't' AND (
+        mode = 'AccessExclusiveLock'
+        OR mode = 'RowExclusiveLock' AND (relkind = 'f' OR current_setting('track_counts') = 'off')
+    )
+"""
+"""Finds the locks of changes that the counters miss: TRUNCATE, DROP and ALTER, and writes to foreign tables."""
 
 
 @asynccontextmanager
@@ -57,6 +71,30 @@ class _PostgresTransaction(SqlTransaction):
     def __init__(self, connection: asyncpg.Connection, driver_transaction: Changes) -> None:
         self._connection = connection
         self._transaction = driver_transaction
+        self._counters_before: Sequence[int] | None = None
+
+    async def prepare_for_limit(self, statement: str) -> None:
+        """Read the server's counters of changed rows, unless the statement will report its own number. A DELETE within
+        a WITH, a function or a procedure reports none. Behind a pooler, the counters may not begin at 0."""
+        await super().prepare_for_limit(statement)
+        if base.find_first_word(statement) not in ("insert", "update", "delete", "merge"):
+            self._counters_before = await self._read_counters()
+
+    async def _read_counters(self) -> Sequence[int]:
+        (counters,) = await self._fetch(_CHANGE_COUNTERS_SQL)
+        return [int(value) for value in counters]
+
+    async def _fetch(self, query: str) -> Sequence[Row]:
+        # A pooler may give the session to other clients later, so the prepared statement must have no name.
+        return [tuple(row) for row in await (await self._connection.prepare(query, name="")).fetch()]
+
+    async def count_rows(self, reported: int | None) -> int | None:
+        if self._counters_before is None:
+            return reported
+        if await self._fetch(_HAS_UNCOUNTED_CHANGES_SQL) == [(True,)]:
+            return None
+        # The counters are not added up, so that a row that is moved to another table counts once.
+        return max(reported or 0, *map(operator.sub, await self._read_counters(), self._counters_before))
 
     async def execute(self, statement: str) -> RowResult | ChangeCount:
         prepared = await self._connection.prepare(statement, name="")
@@ -66,8 +104,8 @@ class _PostgresTransaction(SqlTransaction):
             await prepared.fetch()
             status = prepared.get_statusmsg()
         except _NEEDS_AUTOCOMMIT_ERRORS:
+            self._allow_no_transaction()
             await self._transaction.rollback()
-            self._no_rollback_reason = base.NO_TRANSACTION_REASON
             status = await self._connection.execute(statement)
         count = status.rpartition(" ")[2]
         return ChangeCount(int(count) if count.isdecimal() else None)

@@ -68,12 +68,17 @@ class _SqliteTransaction(SqlTransaction):
         except sqlite3.OperationalError as error:
             if "within a transaction" not in str(error):  # VACUUM, among others
                 raise
+            self._allow_no_transaction()
             cursor.execute("ROLLBACK")
-            self._no_rollback_reason = base.NO_TRANSACTION_REASON
             await self._run_in_thread(cursor.execute, statement)
-        if not cursor.description:
-            return ChangeCount(cursor.rowcount if cursor.rowcount >= 0 else None)
-        return RowResult([column[0] for column in cursor.description], self._fetch_batches())
+        if cursor.description:
+            return RowResult([column[0] for column in cursor.description], self._fetch_batches())
+        # Python's `rowcount` misses the changes of a statement that begins with WITH.
+        if base.find_first_word(statement) not in ("insert", "update", "delete", "replace", "with"):
+            return ChangeCount(None)
+        # A statement on a view changes nothing itself: its triggers do, and only the total includes them.
+        direct, total = cursor.execute("SELECT changes(), total_changes()").fetchone()
+        return ChangeCount(direct or total)
 
     async def _fetch_batches(self) -> AsyncIterator[Sequence[Row]]:
         while batch := await self._run_in_thread(self._cursor.fetchmany, FETCH_BATCH_ROWS):

@@ -16,9 +16,10 @@ from dkronpy.executors import Context, Failed
 from dkronpy.executors.sql.executor import Sql, SqlOptions
 from dkronpy.storage.history.mysql.history import connect_options
 from tests.support.servers import shared
-from tests.support.storage.databases import MariaDb, Postgres, fresh
+from tests.support.storage.databases import MariaDb, MySql, Postgres, fresh
 
-DATABASES = ("sqlite", "postgresql", "mariadb")
+DATABASES = ("sqlite", "postgresql", "mariadb", "mysql")
+MYSQL = ("mariadb", "mysql")
 UNDONE = b"dkron: rolled back: the database is as it was\n"
 
 
@@ -33,7 +34,9 @@ async def run(url, statement, **options):
 @pytest.fixture(params=DATABASES)
 async def url(request, tmp_path):
     """The URL of a database that has the table `person`."""
-    return await {"sqlite": _sqlite, "postgresql": _postgresql, "mariadb": _mariadb}[request.param](tmp_path)
+    if request.param in MYSQL:
+        return await _mysql(MySql if request.param == "mysql" else MariaDb)
+    return await {"sqlite": _sqlite, "postgresql": _postgresql}[request.param](tmp_path)
 
 
 TABLE = "CREATE TABLE person (id INTEGER, name VARCHAR(20))"
@@ -55,8 +58,8 @@ async def _postgresql(_):
     return shared(Postgres).dsn(schema)
 
 
-async def _mariadb(_):
-    url = shared(MariaDb).dsn(fresh())
+async def _mysql(kind):
+    url = shared(kind).dsn(fresh())
     connection = await asyncmy.connect(**{**connect_options(url), "db": None})
     async with connection.cursor() as cursor:
         for statement in (f"CREATE DATABASE {url[-13:]}", f"USE {url[-13:]}", TABLE, PEOPLE):
@@ -107,6 +110,100 @@ async def test_a_condition_undoes_changes(url, capsysbinary):
     assert len(await people(url, capsysbinary)) == 3
 
 
+def cases(*rows):
+    """Return the parameters (url, before, statement) for each database of each row."""
+    return [pytest.param(url, *rest, id=f"{url}-{n}") for n, (urls, *rest) in enumerate(rows) for url in urls]
+
+
+SQLITE, POSTGRESQL = ("sqlite",), ("postgresql",)
+WITH_DELETE = ("sqlite", "postgresql", "mysql")  # MariaDB has no WITH before a DELETE
+OLD = "WITH old AS (SELECT id FROM person)"
+GONE = "WITH gone AS (DELETE FROM person RETURNING id)"
+VIEW = (
+    "CREATE VIEW people AS SELECT * FROM person",
+    "CREATE TRIGGER leave INSTEAD OF DELETE ON people BEGIN DELETE FROM person WHERE id = old.id; END",
+)
+FUNCTION = "CREATE FUNCTION clear() RETURNS INT DETERMINISTIC BEGIN DELETE FROM person; RETURN 1; END"
+
+
+@pytest.mark.parametrize(
+    ("url", "before", "statement"),
+    cases(
+        (WITH_DELETE, (), f"{OLD} DELETE FROM person WHERE id IN (SELECT id FROM old)"),
+        (DATABASES, (), "-- it's old; remove it\n/* all; */ delete FROM person WHERE coalesce(name, '') <> ';';"),
+        (SQLITE, (), f"--old\n/**/{OLD} DELETE FROM person"),
+        (SQLITE, VIEW, "DELETE FROM people"),
+        (POSTGRESQL, (), f"{GONE} SELECT count(*) FROM gone"),
+        (POSTGRESQL, ("CREATE TABLE log (n INT)",), f"{GONE} INSERT INTO log SELECT count(*) FROM gone"),
+        (POSTGRESQL, ("CREATE TABLE log (n INT)",), f"{GONE} INSERT INTO log SELECT id FROM gone"),
+        (POSTGRESQL, ("CREATE FUNCTION clear() RETURNS void LANGUAGE sql AS 'DELETE FROM person'",), "SELECT clear()"),
+        (POSTGRESQL, ("CREATE PROCEDURE clear() LANGUAGE sql AS 'DELETE FROM person'",), "CALL clear()"),
+        (POSTGRESQL, (), "DO $$ BEGIN DELETE FROM person; END $$"),
+        (MYSQL, (), "DELETE FROM person WHERE id = 1; DELETE FROM person"),
+        (MYSQL, (), "SET @first = 1; SELECT 1; DELETE FROM person WHERE id >= @first"),
+    ),
+    indirect=["url"],
+)
+async def test_a_limit_counts_the_changes_of_any_statement(url, capsysbinary, before, statement):
+    for each in before:
+        await run(url, each)
+    with pytest.raises(Failed, match=r"^fail_if: rows is 3$"):
+        await run(url, statement, fail_if="rows > 2")
+    assert len(await people(url, capsysbinary)) == 3
+    await run(url, statement, fail_if="rows > 3")
+    assert await people(url, capsysbinary) == []
+
+
+@pytest.mark.parametrize(
+    ("url", "before", "statement"),
+    cases(
+        (DATABASES, (), "DROP TABLE person"),
+        (SQLITE, (), "VACUUM"),
+        (POSTGRESQL + MYSQL, (), "TRUNCATE person"),
+        (POSTGRESQL, (), "DO $$ BEGIN TRUNCATE person; END $$"),
+        (POSTGRESQL, (), "DO $$ BEGIN DELETE FROM person; COMMIT; END $$"),
+        (MYSQL, (), "DELETE FROM person; COMMIT"),
+        (MYSQL, (), "START TRANSACTION; DELETE FROM person; COMMIT"),
+        (MYSQL, (), "SET @@autocommit = 1; DELETE FROM person"),
+        (MYSQL, (), "DELETE FROM person; /*! CREATE TABLE a (b INT) */"),
+        (MYSQL, ("CREATE PROCEDURE clear() BEGIN DELETE FROM person; COMMIT; END",), "CALL clear()"),
+        (MYSQL, (FUNCTION,), "SELECT replace(clear(), 'a', 'b')"),
+        (MYSQL, (FUNCTION,), "DO clear()"),
+        (MYSQL, ("ALTER TABLE person ENGINE = MyISAM",), "DELETE FROM `person`"),
+        (MYSQL, ("ALTER TABLE person ENGINE = MyISAM", FUNCTION), "SELECT clear()"),
+    ),
+    indirect=["url"],
+)
+async def test_what_a_limit_can_not_guard_changes_nothing(url, capsysbinary, before, statement):
+    for each in before:
+        await run(url, each)
+    with pytest.raises(Failed, match=r"^fail_if: .*remove fail_if$"):
+        await run(url, statement, fail_if="rows > 10")
+    assert b"may remain" not in capsysbinary.readouterr().out
+    assert len(await people(url, capsysbinary)) == 3
+
+
+@pytest.mark.parametrize(
+    ("url", "before", "statement"),
+    cases(
+        (DATABASES, (), "SELECT id FROM person WHERE id > 3"),
+        (WITH_DELETE, (), f"{OLD} DELETE FROM person WHERE id > 3"),
+        (POSTGRESQL + MYSQL, (), "SELECT id FROM person WHERE id > 3 FOR UPDATE"),
+        (POSTGRESQL, (), "DO $$ BEGIN CREATE TEMP TABLE copy AS SELECT * FROM person; END $$"),
+        (MYSQL, ("CREATE PROCEDURE late() SELECT id FROM person WHERE id > 3",), "CALL late()"),
+        (MYSQL, ("CREATE TABLE old (id INT) ENGINE = MyISAM",), "DELETE FROM person WHERE id IN (SELECT id FROM old)"),
+    ),
+    indirect=["url"],
+)
+async def test_no_rows_pass_a_limit(url, capsysbinary, caplog, before, statement):
+    for each in before:
+        await run(url, each)
+    await run(url, statement, fail_if="rows > 0")
+    assert len(await people(url, capsysbinary)) == 3
+    assert caplog.messages == []
+
+
+@pytest.mark.parametrize("url", [*SQLITE, *POSTGRESQL, "mariadb"], indirect=True)
 async def test_returned_rows_are_not_taken_for_changed_ones(url, capsysbinary):
     with pytest.raises(Failed, match=r"^fail_if: rows is 3$"):
         await run(url, "DELETE FROM person RETURNING id", fail_if="rows > 2", format="csv")
@@ -171,7 +268,7 @@ async def test_a_procedure_that_commits_and_then_fails(url, capsysbinary):
     assert await people(url, capsysbinary) == []
 
 
-@pytest.mark.parametrize("url", ["mariadb"], indirect=True)
+@pytest.mark.parametrize("url", MYSQL, indirect=True)
 @pytest.mark.parametrize(
     ("engine", "statement", "output", "left"),
     [
@@ -186,7 +283,7 @@ async def test_what_mysql_can_undo(url, capsysbinary, engine, statement, output,
     await run(url, f"ALTER TABLE person ENGINE = {engine}")
     capsysbinary.readouterr()
     with pytest.raises(Failed):
-        await run(url, statement, fail_if="rows > 2")
+        await run(url, statement, fail_if="rows = 3")
     assert capsysbinary.readouterr().out.decode().startswith(output)
     assert len(await people(url, capsysbinary)) == left
 
@@ -217,9 +314,14 @@ async def test_a_statement_may_choose_its_isolation(url, capsysbinary):
     assert await people(url, capsysbinary) == []
 
 
-@pytest.mark.parametrize("url", ["mariadb"], indirect=True)
 @pytest.mark.parametrize(
-    ("engine", "output", "left"), [("InnoDB", UNDONE, 3), ("MyISAM", b"dkron: changes may remain: tables without", 0)]
+    ("url", "engine", "output", "left"),
+    [
+        ("mariadb", "InnoDB", UNDONE, 3),
+        ("mariadb", "MyISAM", b"dkron: changes may remain: tables without", 0),
+        ("mysql", "InnoDB", b"dkron: changes may remain: MySQL was stopped", 3),
+    ],
+    indirect=["url"],
 )
 async def test_a_run_that_is_ended_after_its_first_statement(url, capsysbinary, engine, output, left):
     await run(url, f"ALTER TABLE person ENGINE = {engine}")
