@@ -33,10 +33,12 @@ def main() -> int:
     os.chdir("/")
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     try:
-        return asyncio.run(_run(_create_executor(dispatch)))
+        code = asyncio.run(_run(_create_executor(dispatch)))
     except (Failed, BrokenError) as error:
         sys.stdout.write(f"dkron: {error}\n")
-        return error.exit_code if isinstance(error, Failed) else NOT_FOUND_EXIT_CODE
+        code = error.exit_code if isinstance(error, Failed) else NOT_FOUND_EXIT_CODE
+    # A process only has a byte for its exit code. Containers on Windows have larger ones, and 256 must not become 0.
+    return code % 256 or (255 if code else 0)
 
 
 def _create_executor(dispatch: Dispatch) -> AnyExecutor:

@@ -73,22 +73,25 @@ _SIGNAL_EXIT_CODES: Final = (137, 143)
 
 
 def get_task_result(task: Json, definition: Json, service: str) -> tuple[int, str]:
-    """Return a stopped task's exit code, and an explanation if the code alone is not enough. Only the essential
-    containers count, and the container named `service`."""
-    optional = {each["name"] for each in definition["containerDefinitions"] if each.get("essential") is False}
-    counted = {each["name"] for each in definition["containerDefinitions"]} - (optional - {service})
-    containers: list[Json] = [each for each in task.get("containers", ()) if each["name"] in counted]
-    failed = sorted((each for each in containers if each.get("exitCode") != 0), key=_was_stopped_by_ecs)
+    """Return a stopped task's exit code, and an explanation if the code alone is not enough. The job's container
+    must end with 0. Another essential container must not fail by itself, because ECS then interrupts the job's."""
+    essential: list[Json] = [each for each in definition["containerDefinitions"] if each.get("essential", True)]
+    # AWS's examples list the log router first.
+    name = service or min(essential, key=lambda each: "firelensConfiguration" in each)["name"]
+    containers: dict[str, Json] = {each["name"]: each for each in task.get("containers", ())}
+    own = containers.pop(name, {"name": name})
+    sidecars = [containers[each["name"]] for each in essential if each["name"] in containers]
+    counted = [own, *(each for each in sidecars if not _was_stopped_by_ecs(each))]
+    failed = sorted((each for each in counted if each.get("exitCode") != 0), key=_was_stopped_by_ecs)
     exited_normally = task.get("stopCode", _NORMAL_STOP_CODE) == _NORMAL_STOP_CODE
-    # One essential container has succeeded. The others don't count as failed if ECS has merely stopped them.
-    if exited_normally and len(failed) < len(containers):
-        failed = [each for each in failed if each["name"] == service or not _was_stopped_by_ecs(each)]
-        if not failed:
-            return 0, ""
+    if exited_normally and not failed:
+        return 0, ""
     exit_code: int | None = next((each["exitCode"] for each in failed if "exitCode" in each), None)
     reasons = [f"container {each['name']}: {each['reason']}" for each in failed if each.get("reason")]
     if not exited_normally or exit_code is None:
         reasons.insert(0, f"ECS has stopped the task: {task.get('stoppedReason') or 'it gives no reason'}")
+    elif sidecars and not service and _was_stopped_by_ecs(failed[0]):
+        reasons.append(f"container {name} was killed; if it is only a sidecar, set service to the job's container")
     return exit_code or 1, "; ".join(reasons)
 
 

@@ -21,7 +21,7 @@ from dkronpy.util.tasks import wait_for_event
 _BOOTSTRAP_COMMAND: Final = (
     """exec /bin/sh -c 'eval "$1"' sh 'kill -s 0 -- -$$ 2>/dev/null || """
     """if command -v setsid >/dev/null; then exec setsid /bin/sh -c "$1" sh "$1"; fi; """
-    """shift; eval "$(dd bs=1 count={size} 2>/dev/null)"'"""
+    """shift; eval "$(dd bs=1 count={size} 2>/dev/null || echo "echo dkron: dd fails on this host; exit 127")"'"""
 )
 """Runs the first `size` bytes of standard input as a script. That keeps variables and secrets out of the host's process
 list, and works with any login shell. The SSH server Dropbear creates no process group, so `setsid` does."""

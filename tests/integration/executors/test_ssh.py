@@ -14,6 +14,7 @@ import pytest
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.executors import Context, Failed
 from dkronpy.executors.__main__ import _create_executor
+from dkronpy.executors.ssh import command as ssh_command
 from dkronpy.executors.ssh.executor import Ssh
 from dkronpy.executors.ssh.options import SshOptions
 from tests.support.executors.sshd import Sshd
@@ -70,6 +71,13 @@ def alive(pid):
 async def test_the_output_and_the_exit_code(capsysbinary):
     assert await run("echo 1; echo 2 >&2; cat; echo 3; exit 4", input="in ä\n") == 4
     assert capsysbinary.readouterr().out == "1\n2\nin ä\n3\n".encode()
+
+
+async def test_a_host_without_dd_does_not_count_as_a_success(capsysbinary, monkeypatch):
+    bootstrap = ssh_command._BOOTSTRAP_COMMAND.replace("dd bs=", "/missing/dd bs=")
+    monkeypatch.setattr(ssh_command, "_BOOTSTRAP_COMMAND", bootstrap)
+    assert await run("true") == 127
+    assert b"dd" in capsysbinary.readouterr().out
 
 
 async def test_the_command_gets_the_variables(capsysbinary):

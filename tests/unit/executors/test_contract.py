@@ -45,6 +45,8 @@ class Count(Executor[CountOptions]):
     async def run(self) -> int | None:
         if self.options.to == 13:
             raise Failed("13 is unlucky", 3)
+        if self.options.to >= 256:
+            return self.options.to
         for number in range(self.options.to):
             print(number, *self.options.words, self.context.env.get("WHO", ""))  # noqa: T201
             await asyncio.sleep(self.options.every)
@@ -163,6 +165,12 @@ def test_a_run_prints_its_output_with_its_secrets():
     run = started({"to": "2", "atMost": "2MB", "words": "{{secret: pw}}"}, env={"WHO": "me"}, secrets={"pw": "x,y"})
     assert run.communicate()[0] == b"0 x,y me\n1 x,y me\n"
     assert run.returncode == 0
+
+
+def test_an_exit_code_that_is_too_large_stays_a_failure():
+    run = started({"to": "512"})
+    run.communicate()
+    assert run.returncode == 255
 
 
 def test_the_trigger_overrides_variables_of_the_job_and_these_override_those_of_servers():

@@ -15,6 +15,7 @@ from dkronpy.executors import Context, Failed, found
 from dkronpy.executors.ecs.aws import AwsError
 from dkronpy.executors.ecs.options import EcsOptions
 from dkronpy.executors.ecs.task import build_run_request, get_task_result
+from tests.support.mentions import Mentions
 
 found.installed()
 NAMED = {"taskdefName": "report"}
@@ -113,12 +114,12 @@ def test_an_unclear_container(config):
     [
         ((0, 0, 0), "", 0),
         ((0, 143, 1), "", 0),
-        ((137, 0, 0), "", 0),
+        ((137, 0, 0), "proxy", 0),
         ((137, 0, 0), "main", 137),
         ((0, 0, 5), "init", 5),
         ((0, 2, 0), "main", 2),
         ((143, 2, 0), "", 2),
-        ((137, 143, 0), "", 137),
+        ((137, 143, 0), "main", 137),
     ],
 )
 def test_which_container_decides(codes, service, exit_code):
@@ -145,6 +146,26 @@ def test_what_the_exit_code_does_not_say(why, main, end):
     assert code == end[0]
     assert explanation.endswith(end[1])
     assert explanation.count(":") == end[1].count(":")  # no further reason
+
+
+@pytest.mark.parametrize("code", [137, 143])
+@pytest.mark.parametrize(
+    "others", [[], [{"name": "router", "firelensConfiguration": {}}], [{"name": "setup", "essential": False}]]
+)
+def test_a_sidecar_does_not_hide_that_the_job_was_killed(code, others):
+    definition = {"containerDefinitions": [*others, {"name": "main"}, {"name": "proxy"}]}
+
+    def result(own, of_others):
+        containers = [{"name": each["name"], "exitCode": of_others} for each in (*others, {"name": "proxy"})]
+        return get_task_result({"containers": [*containers, {"name": "main", "exitCode": own}]}, definition, "")
+
+    assert result(code, 0) == (code, Mentions("main … killed … service"))
+    assert result(code, code)[0] == code
+    assert result(0, code) == (0, "")
+
+
+def test_a_task_that_lacks_the_jobs_container_has_failed():
+    assert get_task_result({"containers": [{"name": "proxy", "exitCode": 0}]}, DEFINITION, "")[0] == 1
 
 
 def test_a_task_without_containers_has_failed():

@@ -168,6 +168,9 @@ def over(code, **more):
         (pod("Running", {"running": {}}), None),
         (pod("Succeeded", over(0)), PodResult(0)),
         (pod("Failed", over(3)), PodResult(3)),
+        (pod("Failed", over(137), over(0)), PodResult(137)),
+        (pod("Running", over(143), {"running": {}}), PodResult(143)),
+        (pod("Running", {"running": {}}, over(0)), None),
         (pod("Running", over(0), {"running": {}}), PodResult(0)),  # a container that the cluster has added
         (pod("Failed", over(1, finishedAt="2"), over(2, finishedAt="1")), PodResult(2)),
         (pod("Failed", over(137, reason="OOMKilled")), PodResult(137, "container a: OOMKilled")),
