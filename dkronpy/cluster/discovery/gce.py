@@ -1,4 +1,4 @@
-"""Finds the nodes to join in Google Compute Engine by a network tag, for `provider=gce` in the setting `retry-join`."""
+"""Finds the nodes to join in Google Compute Engine by network tag or label, for `provider=gce` in `retry-join`."""
 
 from __future__ import annotations
 
@@ -32,7 +32,15 @@ class _GceInterface(msgspec.Struct):
 
 class _GceInstance(msgspec.Struct, rename="camel"):
     tags: _GceTags = msgspec.field(default_factory=_GceTags)
+    labels: dict[str, str] = {}
     network_interfaces: list[_GceInterface] = []
+
+    def matches(self, lookup: ProviderLookup) -> bool:
+        """Return whether the instance has the tag and the label, or the one of them that `lookup` names."""
+        has_tag = lookup["tag_value"] in self.tags.items
+        if not lookup["label_key"]:
+            return has_tag
+        return self.labels.get(lookup["label_key"]) == lookup["label_value"] and (has_tag or not lookup["tag_value"])
 
 
 class _GceZone(msgspec.Struct):
@@ -58,7 +66,7 @@ async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
         page = await fetch(url, _GceInstances, fix=fix, token=token, query=query)
         for name, zone in page.items.items():
             for instance in zone.instances:
-                if zones.search(name.removeprefix("zones/")) and lookup["tag_value"] in instance.tags.items:
+                if zones.search(name.removeprefix("zones/")) and instance.matches(lookup):
                     primary = instance.network_interfaces[:1]
                     endpoints += [GossipEndpoint(each.address) for each in primary if each.address]
         if not page.next_page_token:

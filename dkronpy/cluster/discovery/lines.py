@@ -112,6 +112,11 @@ def _find_problems(lookup: ProviderLookup) -> Iterator[str]:
         options = {name for name in ("tag_name", "tag_value", "resource_group", "vm_scale_set") if lookup[name]}
         if options not in ({"tag_name", "tag_value"}, {"resource_group", "vm_scale_set"}):
             yield "write either tag_name and tag_value, or resource_group and vm_scale_set"
+    elif lookup.provider == "gce":
+        if bool(lookup["label_key"]) != bool(lookup["label_value"]):
+            yield "label_key and label_value belong together: write both, or neither"
+        elif "tag_value" not in lookup.options and not lookup["label_key"]:
+            yield "tag_value is missing: add tag_value=VALUE, or label_key=KEY label_value=VALUE"
     elif lookup.provider == "mdns":
         yield from _find_mdns_problems(lookup)
 

@@ -57,7 +57,8 @@ PROVIDERS: Final = {
     "azure": ProviderOptions(optional=("tag_name", "tag_value", "resource_group", "vm_scale_set", *_AZURE_CREDENTIALS)),
     "digitalocean": ProviderOptions(required=("api_token",), optional=("tag_name", "region")),
     "gce": ProviderOptions(
-        required=("tag_value",), optional=("project_name", "zone_pattern", "credentials_file"), extra="gce"
+        optional=("tag_value", "label_key", "label_value", "project_name", "zone_pattern", "credentials_file"),
+        extra="gce",
     ),
     "hetzner": ProviderOptions(
         optional=("api_token", "label_selector", "location"), choices={"address_type": _ADDRESS_TYPES}
@@ -69,6 +70,7 @@ PROVIDERS: Final = {
     "mdns": ProviderOptions(
         required=("service",), defaults={"domain": "local", "timeout": "5s", "v4": "true", "v6": "true"}, extra="mdns"
     ),
+    "srv": ProviderOptions(required=("service", "domain"), defaults={"proto": "tcp"}, extra="srv"),
 }
 
 

@@ -94,7 +94,9 @@ async def test_azure_scale_set_with_the_identity_of_the_machine(api, find, monke
 def google(api):
     def zone(ip):
         tagged = {"tags": {"items": ["dkron"]}, "networkInterfaces": [{"networkIP": ip}, {"networkIP": "10.9.9.9"}]}
-        return {"instances": [tagged, {"tags": {}, "networkInterfaces": [{"networkIP": "10.9.9.8"}]}]}
+        labels = {"labels": {"role": "east" if ip == "10.0.0.2" else "west"}}
+        untagged = {"tags": {}, "networkInterfaces": [{"networkIP": "10.9.9.8"}]}
+        return {"instances": [tagged | labels, untagged | labels, {"networkInterfaces": [{"networkIP": "10.9.9.7"}]}]}
 
     first = {"items": {"zones/us-west1-a": zone("10.0.0.1"), "zones/us-west1-b": {}}, "nextPageToken": "2"}
     second = {"items": {"zones/us-east1-b": zone("10.0.0.2")}}
@@ -109,6 +111,13 @@ async def test_gce_with_the_account_of_the_machine(google, find):
     assert await find("provider=gce tag_value=dkron") == ["10.0.0.1", "10.0.0.2"]
     assert google.requests[-1].headers["Authorization"] == "Bearer granted"
     assert await find("provider=gce tag_value=dkron zone_pattern=us-east.*|west") == ["10.0.0.2"]
+
+
+async def test_gce_by_label(google, find):
+    google.answers |= {"/metadata/token": TOKEN, "/metadata/project": "p"}
+    assert await find("provider=gce label_key=role label_value=east") == ["10.0.0.2", "10.9.9.8"]
+    assert await find("provider=gce label_key=role label_value=east tag_value=dkron") == ["10.0.0.2"]
+    assert await find("provider=gce label_key=team label_value=east") == []
 
 
 async def test_gce_with_a_file(google, find, tmp_path):
