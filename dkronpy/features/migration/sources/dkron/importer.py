@@ -31,6 +31,7 @@ from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import CUTOVER_METADATA_KEY, DkronDialect, DkronDump, Json, detect_dialect
 from dkronpy.features.migration.importer.imported_job import ImportedJob, SourceFires
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
+from dkronpy.features.migration.sources.dkron.definitions import fingerprint_job
 from dkronpy.features.migration.sources.dkron.schedules import dkron_fires, translate_schedule
 
 # ---- Takes the jobs and executions of another dkronpy server as they are.
@@ -106,7 +107,11 @@ def convert_dump(dump: DkronDump, *, now: TimeNs) -> list[ImportedJob]:
     jobs = [*map(convert, dump.jobs)]
     for source, job in zip(dump.jobs, jobs, strict=True):
         if not job.problem:
-            job.counterpart = Counterpart(OldScheduler.DKRON, str(source.get("name")), dump.url, schedule=job.schedule)
+            name = str(source.get("name"))
+            definition = fingerprint_job(source) if dump.url else {}  # only a running Dkron is watched
+            job.counterpart = Counterpart(
+                OldScheduler.DKRON, name, dump.url, schedule=job.schedule, definition=definition
+            )
     return jobs
 
 
