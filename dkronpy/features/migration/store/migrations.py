@@ -84,7 +84,8 @@ def _cutover_in_progress_error(job: Job, migration: Migration) -> writing.WrongS
 
 class MigrationWriter(writing.Writer):
     async def set_counterpart(self, name: str, counterpart: Counterpart | None, *, by: str) -> None:
-        """Set the job's counterpart, or remove it. A different counterpart restarts the comparison. Raises JobError."""
+        """Set the job's counterpart, or remove it. A counterpart that differs in more than its `definition` restarts
+        the comparison. Raises JobError."""
 
         def make(_: Migration | None) -> Migration | None:
             job = self._require_job(name).value
@@ -96,6 +97,8 @@ class MigrationWriter(writing.Writer):
             if counterpart is None:
                 return None
             user = job.executor_config.get("su", "") if job.executor == "shell" else None
+            if old is not None and replace(old.counterpart, definition=counterpart.definition) == counterpart:
+                return replace(old, counterpart=counterpart, user=user)
             return Migration(counterpart, max(self._now(), job.created), cut=0 if old is None else old.cut, user=user)
 
         def audit(_old: Migration | None, _new: Migration | None) -> Put:
