@@ -129,6 +129,14 @@ def test_a_job_that_was_taken_is_disabled_only_at_the_source(client: Client) -> 
     assert (job["owner"], job["disabled"], job["shadow"], "taken" in moving(client)) == ("ann", False, False, True)
 
 
+def test_a_new_shadow_of_a_job_that_a_cutover_has_disabled_is_enabled(client: Client) -> None:
+    job = dataclasses.replace(mapped("again", disabled=True), was_cut_over=True)
+    assert "dkron job enable again" in planned(client, job, shadow=False).job.changes[0].text
+    assert "dkron give-back again" in write(client, planned(client, job)).job.changes[0].text
+    assert (client.job("again")["shadow"], client.job("again")["disabled"]) == (True, False)
+    assert planned(client, job).action == "unchanged"
+
+
 def test_a_job_that_is_taken_during_an_import_stays_taken(client: Client) -> None:
     write(client, planned(client, mapped("raced")))
     plan = planned(client, mapped("raced", owner="ann"), replace=True)

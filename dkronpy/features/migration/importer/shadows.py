@@ -35,7 +35,10 @@ class ShadowAssigner:
         document = {**job.document, **self._shadow_fields(job)}
         counterpart = None
         if job.was_cut_over and job.name not in self._stored and (self._shadow or document.get("disabled")):
-            job = job.with_change(ChangeKind.MEANING, _describe_stopped_job(job.name, document))
+            name = job.name
+            fix = f"dkron cut-over {name} or dkron give-back {name}" if self._shadow else f"dkron job enable {name}"
+            text = f"an earlier cutover has stopped it at the source, so nothing runs it: use {fix}"
+            job = job.with_change(ChangeKind.MEANING, text)
         if self._shadow and document.get("shadow"):
             if job.counterpart is None:
                 text = "the cluster can't watch what the old scheduler does"
@@ -48,18 +51,13 @@ class ShadowAssigner:
         """Return the fields that say where the job runs, as far as the source doesn't decide them."""
         stored = self._stored.get(job.name)
         if stored is None or (self._shadow and _is_only_recorded(stored, job)):
-            return {"shadow": True} if self._shadow else {}
-        if job.name in self.cut_over_jobs and job.document.get("disabled"):
-            # The source only shows the job as disabled because the cutover has stopped it there.
-            return {"shadow": False, "disabled": stored["disabled"]}
-        return {"shadow": stored.get("shadow", False)}
-
-
-def _describe_stopped_job(name: str, document: Json) -> str:
-    steps = [f"dkron job enable {name}"] if document.get("disabled") else []
-    if document.get("shadow"):
-        steps.append(f"dkron cut-over {name} or dkron give-back {name}")
-    return f"an earlier cutover has stopped it at the source, so nothing runs it: use {', and then '.join(steps)}"
+            # A job that a cutover has stopped was not meant to be disabled, and as a shadow it starts nothing anyway.
+            enabled = {"disabled": False} if job.was_cut_over else {}
+            return {"shadow": True, **enabled} if self._shadow else {}
+        fields = {"shadow": stored.get("shadow", False)}
+        if job.document.get("disabled") and (job.was_cut_over or job.name in self.cut_over_jobs):
+            fields["disabled"] = stored["disabled"]  # The source only shows it as disabled because of the cutover.
+        return fields
 
 
 def _is_only_recorded(stored: Job, job: ImportedJob) -> bool:
