@@ -17,6 +17,7 @@ from dkronpy.api.base.responses import FieldErrorSchema, HttpError, JsonResponse
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp
 from dkronpy.api.jobs.schedules import FireCount
+from dkronpy.api.jobs.validation import blackout_texts, newer_day_errors
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import Calendar, calendar_document
 from dkronpy.core.model.unknown_fields import find_unknown_fields
@@ -107,6 +108,8 @@ class CalendarRoutes(ContextResource, tag="schedules"):
         201: The new calendar."""
         # Large iCalendar files and public holidays take a while to read.
         calendar, review = await asyncio.to_thread(self._validate_calendar, name, data)
+        if errors := [*newer_day_errors(blackout_texts(calendar.blackouts), self._cluster.members)]:
+            raise SpecError(errors)
         status = 200 if name in self._context.calendars else 201
         await self._catalog.calendars.put(name, calendar, by=author_of(request))
         return respond(request, calendar_document(name, calendar) | msgspec.to_builtins(review), status=status)

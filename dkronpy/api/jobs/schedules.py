@@ -161,7 +161,7 @@ def describe_schedule(job: Job) -> str:
     words: list[str] = []
     for text, zone in [(job.schedule, ""), *((entry.schedule, entry.timezone) for entry in job.schedules)]:
         if text:
-            words.append(describe(text, job.hash_id or job.name, job.hash) + (f" ({zone})" if zone else ""))
+            words.append(describe(text, job.hash_id or job.name, job.hash, zone))
     if job.spread:
         words[-1] += f"; delayed by a fixed part of {format_duration(job.spread)}, derived from the job's name"
     return "; and ".join(words)

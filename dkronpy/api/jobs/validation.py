@@ -11,8 +11,9 @@ from typing import Any, Final, cast
 import msgspec
 
 from dkronpy.core.model.auth.credentials import find_job_secrets, unknown_secret_message
+from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
-from dkronpy.core.model.job import Job, parse_job
+from dkronpy.core.model.job import HashMethod, Job, parse_job
 from dkronpy.core.model.nodes.member import Member, has_zero_count, split_tag_count
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
@@ -27,6 +28,7 @@ from dkronpy.core.options.later_options import (
     find_script_option,
 )
 from dkronpy.core.options.options import OptionType, option_types, parse_boolean
+from dkronpy.core.options.process_limits import find_limit_mistakes
 from dkronpy.core.options.processors import PROCESSORS, check_processors
 from dkronpy.core.options.script import script_warnings
 from dkronpy.core.options.script_fields import expand_script, find_script_mistakes, nest_script
@@ -37,6 +39,7 @@ from dkronpy.core.planner.timing.exclusions import blackout_spans
 from dkronpy.core.planner.timing.fires import cached_next_fire, compile_schedule
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.mistakes import find_schedule_mistakes
+from dkronpy.core.schedule.parser import uses_newer_days
 from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values import environment
 from dkronpy.core.values.fields import SpecError
@@ -111,8 +114,10 @@ def validate_job(
         if job.parents:
             yield from ((error.field, str(error)) for error in parents(job))
         for field, feature, releases in _newly_used_features(job, old, restoring=restoring):
-            if names := find_outdated_servers(members(), releases):
-                yield field, f"servers of an earlier release don't know {feature}: upgrade {', '.join(names)} first"
+            yield from _outdated_server_errors(field, feature, members(), releases)
+        if not errors:
+            yield from newer_day_errors(_schedule_texts(job), members, job.hash)
+            yield from newer_day_errors(blackout_texts(job.blackouts), members)
         if job.processors and not restoring:
             changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
             yield from check_processors({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
@@ -145,6 +150,23 @@ def _newly_used_features(job: Job, old: Job | None, *, restoring: bool) -> Itera
             yield f"executor_config.{option}", describe_newer_option(option), releases
 
 
+def newer_day_errors(
+    schedules: Mapping[str, str], members: Callable[[], Iterable[Member]], hash: HashMethod = HashMethod.INDEPENDENT
+) -> Iterator[tuple[str, str]]:
+    """Yield an error for each valid schedule, given by field, that one of the servers can't read. As the leader, that
+    server would not run the job, or would ignore the blackouts."""
+    for field, text in schedules.items():
+        if uses_newer_days(text, hash):
+            yield from _outdated_server_errors(field, "days such as 15W and L-2", members(), RELEASES_UP_TO_0_3)
+
+
+def _outdated_server_errors(
+    field: str, feature: str, members: Iterable[Member], releases: Container[str]
+) -> Iterator[tuple[str, str]]:
+    if names := find_outdated_servers(members, releases):
+        yield field, f"servers of an earlier release don't know {feature}: upgrade {', '.join(names)} first"
+
+
 def find_outdated_servers(members: Iterable[Member], releases: Container[str] = _OUTDATED_RELEASES) -> list[str]:
     """Return the names of the servers that run an outdated release, including failed servers that may come back."""
     servers = expected_members({"dkron_server": "true"}, members)
@@ -163,7 +185,8 @@ def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bo
     excused = restoring or (tolerant and not job.executor_config)
     if excused and (not job.executor or executors.find_executor(job.executor)):
         return []
-    return executors.check_executor_config(job.executor, job.executor_config)
+    config = job.executor_config
+    return [*executors.check_executor_config(job.executor, config), *find_limit_mistakes(job.executor, config)]
 
 
 def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:
@@ -193,6 +216,17 @@ def validate_timing(job: Job) -> tuple[Schedule, list[tuple[str, str]]]:
             return schedule, errors
 
 
+def _schedule_texts(job: Job) -> dict[str, str]:
+    """Return the job's schedules by field."""
+    texts = {f"schedules.{index}.schedule": entry.schedule for index, entry in enumerate(job.schedules)}
+    return {"schedule": job.schedule, **texts} if job.schedule else texts
+
+
+def blackout_texts(blackouts: Iterable[Blackout]) -> dict[str, str]:
+    """Return the schedules of recurring blackouts by field."""
+    return {f"blackouts.{index}.schedule": each.schedule for index, each in enumerate(blackouts) if each.schedule}
+
+
 _VALID_DEFAULTS: Final[dict[str, Any]] = {"schedule": "@manually", "timezone": "", "schedules": ()}
 
 
@@ -220,6 +254,8 @@ def _find_mistakes(job: Job) -> list[tuple[str, str]]:
             fix = "write a count from 1, or set disabled"
             warnings.append((f"tags.{key}", f"has the count 0, which selects no node, so the job never runs: {fix}"))
     config = job.executor_config
+    for field, problem in find_limit_mistakes(job.executor, config):
+        warnings.append((field, f"{problem}; until then, it is ignored"))
     if job.private_parents and any("PARENT" in text for text in config.values()):
         problem = f"the job gets no return data from {', '.join(job.private_parents)}, whose output your roles hide"
         field = "parent_job" if job.parent_job else "depends_on"
@@ -327,7 +363,7 @@ def order_in_batches(
     def parents(name: str) -> tuple[str, ...]:
         if name in jobs:
             return jobs[name].parents
-        return stored[name].value.parents if name in stored else ()
+        return () if (found := stored.get(name)) is None else found.value.parents
 
     def field(name: str) -> str:
         return f"{path(name)}.{'parent_job' if jobs[name].parent_job else 'depends_on'}"
@@ -335,7 +371,7 @@ def order_in_batches(
     errors: list[tuple[str, str]] = []
     dependents = Counter(parent for job in jobs.values() for parent in job.parents)
     if mirror:
-        dependents.update({parent: len(mirror.dependents.get(parent, set()) - jobs.keys()) for parent in dependents})
+        dependents.update({name: len(mirror.dependents.get(name, set()).difference(jobs)) for name in dependents})
     crowded = {parent: count for parent, count in dependents.items() if count > MAX_DEPENDENTS}
     try:
         layers = topological_layers({name: parents(name) for name in jobs})

@@ -6,7 +6,7 @@ import functools
 import re
 from datetime import date
 from itertools import pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from croniter import croniter
@@ -44,6 +44,29 @@ CRON_FIELDS: Final = (SECOND_FIELD, MINUTE_FIELD, HOUR_FIELD, DAY_OF_MONTH_FIELD
 
 _ITEM_PATTERN: Final = re.compile(r"(\*|\d{1,4}|[A-Z]{3})(?:-(\d{1,4}|[A-Z]{3}))?(?:/(\d{1,4}))?")
 _NTH_WEEKDAY_PATTERN: Final = re.compile(r"(\d|[A-Z]{3})#\d|(\d)L|L(\d)")
+_RELATIVE_DAY_PATTERN: Final = re.compile(r"(\d{1,4})W|L(?:-(\d{1,4}))?(W?)")
+_MAX_DAYS_BEFORE_LAST: Final = 30
+
+
+class RelativeDay(NamedTuple):
+    """A day that differs from month to month, as in Quartz: ``L``, ``L-2``, ``15W``, ``LW`` or ``L-2W``."""
+
+    number: int
+    """The day of the month from 1 on. 0 is the last day, and -2 is two days before it."""
+    nearest_weekday: bool = False
+    """Whether a Saturday or Sunday is replaced by the nearest Monday to Friday of the same month."""
+
+    def mask(self, first_weekday: int, length: int) -> int:
+        """Return the day as a mask, which is empty if a month of ``length`` days lacks it. Sunday is weekday 0."""
+        day = self.number if self.number > 0 else length + self.number
+        if not 1 <= day <= length:
+            return 0
+        weekday = (first_weekday + day - 1) % 7
+        if self.nearest_weekday and weekday == 6:
+            day += -1 if day > 1 else 2
+        elif self.nearest_weekday and weekday == 0:
+            day += 1 if day < length else -2
+        return 1 << day
 
 
 class CronValues(msgspec.Struct, frozen=True, gc=False):
@@ -52,23 +75,26 @@ class CronValues(msgspec.Struct, frozen=True, gc=False):
     mask: int
     starts_with_star: bool
     """Whether the text starts with a star. Debian's rules for days and daylight saving time depend on it."""
-    includes_last_day: bool = False
+    relative_days: tuple[RelativeDay, ...] = ()
     nth: tuple[tuple[int, int], ...] = ()
     """For items such as ``1#2`` and ``5L``: pairs of a weekday and its occurrence in the month, from 1 to 5."""
 
 
 @functools.lru_cache(maxsize=4096)
 def expand_field(text: str, field: CronField) -> CronValues:
-    """Parse a list of values, names, ranges and steps, ``*`` or ``?``, ``L``, ``5L``, ``1#2``.
+    """Parse a list of values, names, ranges and steps, ``*`` or ``?``, ``5L``, ``1#2`` and each `RelativeDay`.
 
     croniter expands each item. Items that it accepts but misreads are rejected first. Raises ScheduleError."""
     mask = 0
-    last = False
+    relative = set[RelativeDay]()
     nth = list[tuple[int, int]]()
     text = text.upper().replace("?", "*")
     for item in text.split(","):
-        if field is DAY_OF_MONTH_FIELD and item == "L":
-            last = True
+        if field is DAY_OF_MONTH_FIELD and (match := _RELATIVE_DAY_PATTERN.fullmatch(item)):
+            day = parse_field_value(field, match[1]) if match[1] else -int(match[2] or 0)
+            if day < -_MAX_DAYS_BEFORE_LAST:
+                raise invalid_item_error(field, item, f"no month is that long: write L-1 to L-{_MAX_DAYS_BEFORE_LAST}")
+            relative.add(RelativeDay(day, "W" in item))
         elif field is WEEKDAY_FIELD and (match := _NTH_WEEKDAY_PATTERN.fullmatch(item)):
             weekday = parse_field_value(field, match[1] or match[2] or match[3]) % 7
             number = LAST_IN_MONTH if "L" in item[:2] else int(item[-1])
@@ -78,7 +104,7 @@ def expand_field(text: str, field: CronField) -> CronValues:
         else:
             for value in _expand_with_croniter(field, _validate_item(field, item)):
                 mask |= 1 << (value % 7 if field is WEEKDAY_FIELD else value)
-    return CronValues(mask, text.startswith("*"), last, tuple(sorted(set(nth))))
+    return CronValues(mask, text.startswith("*"), tuple(sorted(relative)), tuple(sorted(set(nth))))
 
 
 def _validate_item(field: CronField, item: str) -> str:
@@ -88,7 +114,7 @@ def _validate_item(field: CronField, item: str) -> str:
         if (short := _with_short_names(field, item)) != item:
             expand_field(short, field)  # This raises if there is another problem.
             raise ScheduleError(f"{field.name} {item!r}: write {short}")
-        raise invalid_item_error(field, item, _explain_invalid(item))
+        raise invalid_item_error(field, item, _explain_invalid(field, item))
     start, end, step = match.groups()
     size = 7 if field is WEEKDAY_FIELD else field.high - field.low + 1
     if step and not 1 <= int(step) <= size:
@@ -140,6 +166,7 @@ def _format_values(field: CronField, values: range, *, named: bool) -> str:
     return f"{labels[0]}-{labels[-1]}" + (f"/{values.step}" if values.step > 1 else "")
 
 
+@functools.lru_cache(maxsize=4096)
 def _expand_with_croniter(field: CronField, item: str) -> list[int]:
     columns = ["*"] * len(CRON_FIELDS)
     columns[field.croniter_index] = item
@@ -153,18 +180,22 @@ def parse_field_value(field: CronField, text: str) -> int:
     if text in names:
         return names.index(text) + field.low
     if not text.isdecimal():
-        raise invalid_item_error(field, text, _explain_invalid(text))
+        raise invalid_item_error(field, text, _explain_invalid(field, text))
     if not field.low <= int(text) <= field.high:
         problem = "midnight is 0" if field is HOUR_FIELD and text == "24" else "it is out of range"
         raise invalid_item_error(field, text, problem)
     return int(text)
 
 
-def _explain_invalid(item: str) -> str:
+def _explain_invalid(field: CronField, item: str) -> str:
     if re.match(r"[HR](?![A-Z])", item):
         return "write H, H(1-5), H/5 or H(1-5)/5 for a value derived from the job's name"
-    if "W" in item and not re.search(r"[A-Z]{3}", item):
-        return "W (nearest weekday) is not supported"
+    if field is not DAY_OF_MONTH_FIELD and item != "L" and _RELATIVE_DAY_PATTERN.fullmatch(item):
+        return "it only has a meaning in the day of month"
+    if field is DAY_OF_MONTH_FIELD and (misplaced := re.fullmatch(r"W(\d+|L)|LW-(\d+)", item)):
+        return f"W comes last: write {misplaced[1] or f'L-{misplaced[2]}'}W"
+    if field is DAY_OF_MONTH_FIELD and re.fullmatch(r"[\dL*/-]*W[\dLW/-]*", item):
+        return "W follows a single day: write 15W, or a list such as 1W,15W. For all weekdays, write * * MON-FRI"
     if not item:
         return "it is empty: remove the extra comma"
     return "it is invalid"
@@ -177,7 +208,7 @@ def invalid_item_error(field: CronField, item: str, problem: str) -> ScheduleErr
     if field is WEEKDAY_FIELD:
         allowed += " (0 and 7 are Sunday), 5L for the last Friday, 1#2 for the second Monday"
     if field is DAY_OF_MONTH_FIELD:
-        allowed += ", L for the last day"
+        allowed += ", L for the last day, L-2 for two days before it, 15W or LW for the nearest weekday"
     return ScheduleError(f"{field.name} {item!r}: {problem}. Allowed: {allowed}, and * , - /")
 
 
@@ -242,17 +273,22 @@ def _month_index(day: date) -> int:
     return (day.year - _FIRST_YEAR) * 12 + day.month - 1
 
 
+def needs_both_days(day: CronValues, weekday: CronValues) -> bool:
+    """As in Debian's cron, a day must match both day fields if one of them starts with a star, such as ``*/2``.
+    Otherwise one of them is enough."""
+    return day.starts_with_star or weekday.starts_with_star
+
+
 @functools.lru_cache(maxsize=4096)
 def matching_days(day: CronValues, month: CronValues, weekday: CronValues) -> CronDays | None:
-    """Return the days that match the three fields; None if there are none.
-
-    As in Debian's cron, a day must match both day fields if one of them starts with a star, such as ``*/2``; otherwise
-    one of them is enough."""
-    needs_both = day.starts_with_star or weekday.starts_with_star
+    """Return the days that match the three fields; None if there are none."""
+    needs_both = needs_both_days(day, weekday)
     shapes: list[int] = []
     for first in range(7):
         for length in range(28, 32):
-            in_month = day.mask & ((2 << length) - 1) | (day.includes_last_day << length)
+            in_month = day.mask & ((2 << length) - 1)
+            for relative in day.relative_days:
+                in_month |= relative.mask(first, length)
             in_week = _weekday_mask(weekday, first, length)
             shapes.append(in_month & in_week if needs_both else in_month | in_week)
     months = _month_table(month.mask, bytes(map(bool, shapes)))

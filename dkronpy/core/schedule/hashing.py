@@ -14,9 +14,9 @@ from typing import Final
 from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule.cron import CRON_FIELDS, WEEKDAY_FIELD, CronField, invalid_item_error, parse_field_value
 from dkronpy.core.schedule.errors import ScheduleError
+from dkronpy.core.schedule.wording import WEEKDAY_NAMES
 
 _HASHED_ITEM_PATTERN: Final = re.compile(r"([HR])(?:\((\w{1,4})-(\w{1,4})\))?(?:/(\d{1,4}))?", re.ASCII)
-_WEEKDAY_NAMES: Final = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")
 
 
 def hash_in_range(job: str, salt: str, size: int) -> int:
@@ -44,10 +44,11 @@ def weekday_change_note(schedule: str, job: str) -> str:
     new_day = hashed % 7
     if old_day == new_day:
         return ""
+    old_name = WEEKDAY_NAMES[old_day - 1]
     words[4] = WEEKDAY_FIELD.names.split()[old_day]
     return (
-        f"with croniter 1.0.5 to 3.0.4 dsari ran it on {_WEEKDAY_NAMES[old_day]}; here, as with other versions, "
-        f"it runs on {_WEEKDAY_NAMES[new_day]}: to keep {_WEEKDAY_NAMES[old_day]}, write {' '.join(words)}"
+        f"with croniter 1.0.5 to 3.0.4 dsari ran it on {old_name}; here, as with other versions, "
+        f"it runs on {WEEKDAY_NAMES[new_day - 1]}: to keep {old_name}, write {' '.join(words)}"
     )
 
 

@@ -65,6 +65,11 @@ def is_icalendar(text: str) -> bool:
     return _LINE_PATTERN.match(text) is not None
 
 
+def unfold(text: str) -> str:
+    """Join each line that begins with white space to the one before."""
+    return re.sub(r"\r?\n[ \t]", "", text)
+
+
 @functools.lru_cache(maxsize=4096)
 def parse_icalendar(text: str, timezone: Zone, job: str, hash: HashMethod) -> IcalSchedule:
     """Parse lines, which can be folded and separated by any white space. ``timezone`` is for times without a time zone,
@@ -73,7 +78,7 @@ def parse_icalendar(text: str, timezone: Zone, job: str, hash: HashMethod) -> Ic
     rules: list[str] = []
     added: list[IcalTime] = []
     removed: list[IcalTime] = []
-    for line in re.sub(r"\r?\n[ \t]", "", text).split():
+    for line in unfold(text).split():
         match = _LINE_PATTERN.fullmatch(line)
         if match is None:
             raise ScheduleError(f"{line[:40]!r} is not allowed: write DTSTART, RRULE, RDATE or EXDATE lines")
@@ -84,7 +89,7 @@ def parse_icalendar(text: str, timezone: Zone, job: str, hash: HashMethod) -> Ic
                 raise ScheduleError(f"RRULE has no parameters: remove {parameters!r}")
             rules.append(value)
         else:
-            line_zone = _parse_zone_parameter(name, parameters)
+            line_zone = parse_zone_parameter(name, parameters)
             moments = [parse_ical_time(name, text, line_zone) for text in value.split(",")]
             {"DTSTART": starts, "RDATE": added, "EXDATE": removed}[name].extend(moments)
     if len(starts) > 1:
@@ -130,7 +135,7 @@ def default_start(job: str, hash: HashMethod) -> int:
     return days * DAY_SECONDS + time
 
 
-def _parse_zone_parameter(name: str, parameters: str) -> Zone | None:
+def parse_zone_parameter(name: str, parameters: str) -> Zone | None:
     """Return the zone that parameters such as ``;TZID=Area/City`` give to a property. Raises ScheduleError."""
     timezone: Zone | None = None
     for parameter in filter(None, parameters.split(";")):

@@ -12,6 +12,7 @@ from typing import Final
 from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.schedule.cron import WEEKDAY_FIELD
 from dkronpy.core.schedule.zone_names import load_zone
+from dkronpy.core.schedule.zones import split_zone_prefix
 from dkronpy.core.values.units import format_duration, parse_duration_with_unit
 
 # ---- Finds likely mistakes in valid schedules.
@@ -44,12 +45,11 @@ def find_schedule_mistakes(job: Job) -> list[tuple[str, str]]:
 @functools.lru_cache(4096)
 def _warnings_for(text: str) -> tuple[str, ...]:
     """Return the likely mistakes in a schedule, each with what to write instead. Many jobs have the same schedule."""
-    fields = re.sub(r"^\s*(?:CRON_)?TZ=\S*", "", text)
-    prefix = text.removesuffix(fields).lstrip()
+    prefix, _, fields = split_zone_prefix(text)
     words = fields.upper().split()
     if len(words) not in (5, 6) or not re.match(r"[\d*?]", words[0]):
         return ()
-    return tuple(f"{problem}, write {f'{prefix} {fix}'.lstrip()}" for problem, fix in _find_cron_mistakes(words))
+    return tuple(f"{problem}, write {prefix}{fix}" for problem, fix in _find_cron_mistakes(words))
 
 
 def _find_cron_mistakes(words: list[str]) -> Iterator[tuple[str, str]]:

@@ -17,7 +17,7 @@ from dkronpy.core.schedule.ical_text import parse_iso_duration
 from dkronpy.core.schedule.icalendar import is_icalendar, parse_icalendar
 from dkronpy.core.schedule.local_clock import TimesOfDay
 from dkronpy.core.schedule.mistakes import guess_intended_schedules
-from dkronpy.core.schedule.zones import Zone, get_zone, zone_or_default
+from dkronpy.core.schedule.zones import Zone, get_zone, split_zone_prefix, zone_or_default
 from dkronpy.core.values.times import has_offset, parse_rfc3339, parse_time
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, parse_duration_with_unit
 
@@ -76,12 +76,10 @@ def depends_on_job(text: str, hash: HashMethod) -> bool:
 @functools.lru_cache(maxsize=16384)
 def _parse_cached(text: str, timezone: Zone, job: str, hash: HashMethod) -> Schedule:
     """Parse a schedule, with the default time zone resolved. Returns the same object for the same arguments."""
-    text = text.strip()
-    prefix = re.match(r"(?:CRON_)?TZ=(\S*)\s*", text[:MAX_SCHEDULE_CHARS])
-    if prefix is not None:
-        text = text[prefix.end() :]
+    prefix, zone_name, text = split_zone_prefix(text)
+    if prefix:
         try:
-            timezone = get_zone(prefix[1])
+            timezone = get_zone(zone_name)
         except ScheduleError as error:
             raise ScheduleError(str(error)) from error  # Blame the field `schedule`, not `timezone`.
     try:
@@ -89,7 +87,7 @@ def _parse_cached(text: str, timezone: Zone, job: str, hash: HashMethod) -> Sche
     except ScheduleError as error:
         if len(text) > MAX_SCHEDULE_CHARS:
             raise
-        suggestion = _suggest_fix(text, timezone, job, hash, prefix[0] if prefix else "")
+        suggestion = _suggest_fix(text, timezone, job, hash, prefix)
         raise (ScheduleError(f"{text[:64]!r} is not a schedule: {suggestion}") if suggestion else error) from None
 
 
@@ -145,6 +143,13 @@ def resolve_cron_fields(text: str, job: str, hash: HashMethod) -> tuple[str, ...
         return None
     texts, hash = cron
     return resolve_hashed_fields(texts, job, hash)
+
+
+@functools.lru_cache(4096)
+def uses_newer_days(text: str, hash: HashMethod) -> bool:
+    """Return whether a valid schedule has a day such as ``15W`` or ``L-2``, which releases up to 0.3.0 can't read."""
+    fields = resolve_cron_fields(split_zone_prefix(text)[2], "", hash)
+    return fields is not None and ("W" in fields[3] or "L-" in fields[3])
 
 
 def _cron_fields(words: list[str], hash: HashMethod) -> tuple[list[str], HashMethod] | None:

@@ -11,10 +11,11 @@ from dkronpy.core.schedule import cron
 from dkronpy.core.schedule.base import IntervalSchedule, OneTimeSchedule
 from dkronpy.core.schedule.cron import CRON_FIELDS, CronField, CronSchedule, expand_field
 from dkronpy.core.schedule.errors import ScheduleError
+from dkronpy.core.schedule.icalendar import unfold
 from dkronpy.core.schedule.local_clock import TimesOfDay, set_bits
 from dkronpy.core.schedule.parser import parse, resolve_cron_fields
 from dkronpy.core.schedule.recurrence import Frequency, IcalSchedule
-from dkronpy.core.schedule.zones import DAY_SECONDS, Zone
+from dkronpy.core.schedule.zones import DAY_SECONDS, Zone, split_zone_prefix
 from dkronpy.core.values.units import SECOND, TimeNs
 
 _TIME_FIELDS: Final = CRON_FIELDS[:3]
@@ -31,7 +32,7 @@ def move_schedule(
     source = parse(text, timezone, job=job, hash=hash).sources(fire)[0]
     schedule = source.schedule
     zone = source.schedule.zone
-    rest = re.sub(r"^(?:CRON_)?TZ=\S*\s*", "", text.strip())
+    prefix, _, rest = split_zone_prefix(text)
     second = to // SECOND
     shift = zone.to_local(second) - zone.to_local(source.time // SECOND)
     match schedule:
@@ -46,7 +47,7 @@ def move_schedule(
         case _:
             assert isinstance(schedule, IcalSchedule)
             new = _shift_rule(rest, schedule, shift)
-    new = text.strip().removesuffix(rest) + new
+    new = prefix + new
     first = parse(new, timezone, job=job, hash=hash).next(second * SECOND - 1)
     if first is None or first // SECOND != second:
         raise _move_error("it would not run at that time")
@@ -124,7 +125,7 @@ def _shift_days(fields: Sequence[str], shift: int) -> dict[CronField, set[int]]:
         return {cron.WEEKDAY_FIELD: {(each + shift) % 7 for each in weekdays}}
     later = {each + shift for each in days}
     in_all_months = all(1 <= each <= cron.DAY_OF_MONTH_FIELD.modulus for each in (*days, *later))
-    if len(weekdays) == 7 and weekday.starts_with_star and in_all_months and not day.includes_last_day:
+    if len(weekdays) == 7 and weekday.starts_with_star and in_all_months and not day.relative_days:
         return {cron.DAY_OF_MONTH_FIELD: later}
     raise _move_error("cron fields can't name the new days")
 
@@ -164,7 +165,7 @@ def _shift_rule(text: str, schedule: IcalSchedule, shift: int) -> str:
     time_values, days = _shift_times(rule.times, shift)
     if days != {0} and (rule.days is not None or rule.interval > 1):
         raise _move_error("a rule only moves within its days")
-    text = re.sub(r"\r?\n[ \t]", "", text)
+    text = unfold(text)
     (line,) = re.findall(r"(?i)RRULE:(\S+)", text)
     parts = dict(part.split("=", 1) for part in line.upper().rstrip(";").split(";"))
     masks = rule.times.seconds, rule.times.minutes, rule.times.hours

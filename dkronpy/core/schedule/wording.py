@@ -8,8 +8,11 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.schedule.zones import zone_or_utc
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_approximate_duration
 
-_WEEKDAY_NAMES = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
-_MONTH_NAMES = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
+WEEKDAY_NAMES = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
+MONTH_NAMES = (
+    "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",
+    "December",
+)  # fmt: skip
 
 TimeFormatter = Callable[[TimeNs], str]
 
@@ -30,7 +33,7 @@ def zone_time_formatter(timezone: str, now: TimeNs) -> TimeFormatter:
         year = f" {time.year}" if time.year != this_year else ""
         label = time.tzname() or "UTC"
         label = label if label.isalpha() else f"UTC{label}"  # Some zones only have an offset, such as +03.
-        date = f"{_WEEKDAY_NAMES[time.weekday()][:3]} {time.day} {_MONTH_NAMES[time.month - 1]}{year}"
+        date = f"{WEEKDAY_NAMES[time.weekday()][:3]} {time.day} {MONTH_NAMES[time.month - 1][:3]}{year}"
         return f"{date}, {time.hour:02}:{time.minute:02}{seconds} {label}"
 
     return show
@@ -44,9 +47,9 @@ def format_since(job: Job | None, now: TimeNs, ns: TimeNs) -> str:
     days = (today.date() - time.date()).days
     if days == 0:
         return f"{time.hour:02}:{time.minute:02}"
-    if 0 < days < len(_WEEKDAY_NAMES):
-        return "yesterday" if days == 1 else _WEEKDAY_NAMES[time.weekday()]
-    return f"{time.day} {_MONTH_NAMES[time.month - 1]}" + (f" {time.year}" if time.year != today.year else "")
+    if 0 < days < len(WEEKDAY_NAMES):
+        return "yesterday" if days == 1 else WEEKDAY_NAMES[time.weekday()]
+    return f"{time.day} {MONTH_NAMES[time.month - 1][:3]}" + (f" {time.year}" if time.year != today.year else "")
 
 
 def format_span(ns: DurationNs) -> str:

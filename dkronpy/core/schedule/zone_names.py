@@ -138,6 +138,10 @@ def _standard_offset(name: str) -> timedelta:
     return min(datetime(2026, month, 1, tzinfo=UTC).astimezone(zone).utcoffset() or timedelta() for month in (1, 7))
 
 
+def join_with_and(words: Sequence[str]) -> str:
+    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
+
+
 def join_with_or(names: list[str]) -> str:
     *others, last = names
     return f"{', '.join(others)} or {last}" if others else last

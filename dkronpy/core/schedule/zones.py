@@ -134,6 +134,13 @@ def get_zone(name: str) -> Zone:
     return Zone(name, known)
 
 
+def split_zone_prefix(schedule: str) -> tuple[str, str, str]:
+    """Return a schedule's prefix ``TZ=Area/City `` or "", the name in it, and the rest of the schedule."""
+    schedule = schedule.strip()
+    prefix = re.match(r"(?:CRON_)?TZ=(\S*)\s*", schedule)
+    return (prefix[0], prefix[1], schedule[prefix.end() :]) if prefix else ("", "", schedule)
+
+
 HOST_ZONE_FILES: Final = (Path("/etc/localtime"), Path("/etc/timezone"))
 
 

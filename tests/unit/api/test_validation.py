@@ -146,3 +146,12 @@ def test_warns_of_mistakes_that_every_executor_makes_possible() -> None:
         ("executor_config.command", "contains '"),
     ]
     assert find_warnings(validate_job({**JOB, "executor": "external", "executor_config": config}, now=0)) == []
+
+
+def test_an_invalid_limit_is_refused_unless_it_is_stored() -> None:
+    data = {**JOB, "executor_config": {"command": "date", "nice": "low"}}
+    with pytest.raises(SpecError) as refusal:
+        validate_job(data, now=0)
+    assert [field for field, _ in refusal.value.errors] == ["executor_config.nice"]
+    stored = validate_job(data, now=0, restoring=True)
+    assert [field for field, _ in find_warnings(validate_job(data, now=0, old=stored))] == ["executor_config.nice"]

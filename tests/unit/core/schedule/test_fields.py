@@ -19,6 +19,7 @@ from dkronpy.core.schedule.cron import (
     MONTH_FIELD,
     SECOND_FIELD,
     WEEKDAY_FIELD,
+    RelativeDay,
     expand_field,
 )
 from dkronpy.core.schedule.hashing import resolve_hashed_fields
@@ -79,9 +80,9 @@ def test_values(field, text, expected):
 
 def test_last_day_of_month():
     last = expand_field("L", DAY_OF_MONTH_FIELD)
-    assert (last.includes_last_day, last.mask) == (True, 0)
+    assert (last.relative_days, last.mask) == ((RelativeDay(0),), 0)
     both = expand_field("1,L", DAY_OF_MONTH_FIELD)
-    assert (both.includes_last_day, both.mask) == (True, 2)
+    assert (both.relative_days, both.mask) == ((RelativeDay(0),), 2)
 
 
 @pytest.mark.parametrize(
@@ -146,9 +147,15 @@ def test_star_means_that_the_text_starts_with_one(text, star):
         (MINUTE_FIELD, "1,,2", "minute ''", "remove the extra comma"),
         (MINUTE_FIELD, "1,", "minute ''", "remove the extra comma"),
         (MINUTE_FIELD, "L", "minute 'L'", "it is invalid"),
-        (DAY_OF_MONTH_FIELD, "L-3", "day of month 'L-3'", "L for the last"),
-        (DAY_OF_MONTH_FIELD, "15W", "day of month '15W'", "W (nearest weekday) is not supported"),
-        (DAY_OF_MONTH_FIELD, "LW", "day of month 'LW'", "W (nearest weekday) is not supported"),
+        (DAY_OF_MONTH_FIELD, "L3", "day of month 'L3'", "L-2 for two days before"),
+        (DAY_OF_MONTH_FIELD, "L-31", "day of month 'L-31'", "L-1 to L-30"),
+        (DAY_OF_MONTH_FIELD, "32W", "day of month '32'", "1-31"),
+        (DAY_OF_MONTH_FIELD, "W15", "day of month 'W15'", "write 15W"),
+        (DAY_OF_MONTH_FIELD, "WL", "day of month 'WL'", "write LW"),
+        (DAY_OF_MONTH_FIELD, "LW-2", "day of month 'LW-2'", "write L-2W"),
+        (DAY_OF_MONTH_FIELD, "W", "day of month 'W'", "write 15W … MON-FRI"),
+        (DAY_OF_MONTH_FIELD, "1-5W", "day of month '1-5W'", "a single day"),
+        (WEEKDAY_FIELD, "LW", "day of week 'LW'", "in the day of month"),
         (WEEKDAY_FIELD, "L", "day of week 'L'", "5L for the last Friday"),
         (WEEKDAY_FIELD, "8L", "day of week '8'", "0-7"),
         (WEEKDAY_FIELD, "1#6", "day of week '1#6'", "#1 to #5"),

@@ -6,10 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.job import HashMethod, Job, ScheduleEntry
+from dkronpy.core.model.job import Job, ScheduleEntry
 from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule import ScheduleError, describe_fire, env_at, upcoming_fires
-from dkronpy.core.schedule.description import describe_schedule
 from dkronpy.core.values.units import SECOND
 
 NOW = 1_795_219_200 * SECOND
@@ -64,41 +63,3 @@ def test_a_fire_with_its_own_grace_stands_alone():
     with pytest.raises(ScheduleError) as refusal:
         compile_schedule(Job("a", 0, schedule="@daily", schedules=(after,)))
     assert refusal.value.field == "schedules"
-
-
-@pytest.mark.parametrize(
-    ("text", "words"),
-    [
-        ("30 2 * * MON-FRI", "At 02:30, Monday through Friday"),
-        ("TZ=Asia/Tokyo @daily", "At 00:00 (Asia/Tokyo)"),
-        ("H H * * *", "At 16:57"),
-        ("0 3 1 * MON", "At 03:00, on day 1 of the month, or on Monday"),
-        ("0 3 1-7 * 1-5", "At 03:00, between day 1 and 7 of the month, or Monday through Friday"),
-        ("0 3 */2 * MON", "At 03:00, every 2 days, but only on Monday"),
-        ("@H-hourly", "At 4 seconds past the minute, at 57 minutes past the hour"),
-        ("0 0 * * 1#2,5L", "When second, minute, hour, day of month, month and day of week are 0 0 0 * * 1#2,5L"),
-        ("@every 90s", "Every 1m30s"),
-        ("@every 1500ms", "Every 1s"),
-        ("@at 2027-01-01T00:00:00Z", "Once, at 2027-01-01T00:00:00Z"),
-        ("@after 2027-01-01T00:00:00Z <PT2H", "Once, at 2027-01-01T00:00:00Z, or up to PT2H later"),
-        ("@manually", "Only when triggered"),
-        ("RRULE:FREQ=WEEKLY;INTERVAL=2;BYDAY=MO,FR;BYHOUR=9", "Every 2 weeks, on MO or FR, at hour 9"),
-        (
-            "DTSTART:20260101T000000 RRULE:FREQ=DAILY;COUNT=3 RDATE:20270101T000000 EXDATE;VALUE=DATE:20260102",
-            "Every day, 3 times, and on the added dates, except on the removed dates",
-        ),
-        ("RDATE:20270101T000000", "On the given dates"),
-    ],
-)
-def test_in_words(text, words):
-    assert describe_schedule(text, "hello") == words
-
-
-def test_dsari_in_words():
-    words = describe_schedule("30 2 * * * *", "hello", HashMethod.DSARI)
-    assert words == "Every second, at 30 minutes past the hour, between 02:00 and 02:59"
-    assert describe_schedule("@daily", "hello", HashMethod.DSARI) == "At 11:10:32"
-
-
-def test_minutely_means_the_same_in_dsaris_format():
-    assert describe_schedule("@minutely", "hello", HashMethod.DSARI) == describe_schedule("@minutely", "hello")
