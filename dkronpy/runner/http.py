@@ -6,12 +6,11 @@ import asyncio
 import logging
 import math
 import re
-import signal
 import ssl
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from functools import lru_cache
-from types import FrameType, SimpleNamespace
+from types import SimpleNamespace
 from typing import Final, NamedTuple
 
 import aiohttp
@@ -20,9 +19,9 @@ from aiohttp.http import HttpProcessingError
 
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import HttpConfig
-from dkronpy.core.values.go_pattern import Pattern
 from dkronpy.core.values.units import format_duration
 from dkronpy.runner.http_progress import RequestProgress, create_tracked_socket, describe_connect_error
+from dkronpy.runner.system.pattern_search import MAX_SEARCH_SECONDS, PatternSearcher
 from dkronpy.util.files.text import file_version
 from dkronpy.util.net.proxies import proxy_middleware
 from dkronpy.util.net.requests import MAX_HEADER_BYTES, verbatim_url, verbatim_url_middleware
@@ -33,7 +32,6 @@ log = logging.getLogger(__name__)
 
 _MAX_SEARCHED_BYTES: Final = 4 << 20  # The job's option `expectBody` only sees this much of the body.
 _MAX_URL_CHARS: Final = 120
-_MATCH_TIMEOUT_SECONDS: Final = 0.5
 _TLS_FILE_THREADS: Final = DaemonThreadPool("the files for TLS", 100)
 
 
@@ -52,6 +50,7 @@ class HttpJobClient:
 
     def __init__(self) -> None:
         self._session: aiohttp.ClientSession | None = None
+        self._searcher = PatternSearcher()
 
     async def run(self, config: HttpConfig, write: Callable[[bytes], None]) -> HttpOutcome:
         """Send the request, and pass the body of the response to `write`."""
@@ -74,7 +73,7 @@ class HttpJobClient:
             return HttpOutcome(ExecutionState.FAILED, text, text, describe_connect_error(error))
         finally:
             timer.cancel()
-        problem = _check_response(config, progress.name_responder("the server"), status, body)
+        problem = await self._check_response(config, progress.name_responder("the server"), status, body)
         return HttpOutcome(ExecutionState.FAILED if problem else ExecutionState.SUCCESS, problem)
 
     async def _exchange(
@@ -101,6 +100,21 @@ class HttpJobClient:
                     if config.body_pattern is not None and len(body) < _MAX_SEARCHED_BYTES:
                         body += chunk
         return response.status, body
+
+    async def _check_response(self, config: HttpConfig, sender: str, status: int, body: bytearray) -> str:
+        """Explain why the response isn't the expected one. Returns an empty string if it is."""
+        if not (status in config.success_codes if config.success_codes else 200 <= status <= 299):
+            expected = ", ".join(map(str, config.success_codes)) or "2xx"
+            return f"{sender} answered {status}, expected {expected}"
+        if config.body_pattern is None:
+            return ""
+        try:
+            matches = await self._searcher.search(config.body_pattern, bytes(body))
+        except OSError as error:
+            return f"the process that searches for expectBody can't be started: {error}"
+        if matches is None:
+            return f"expectBody took longer than {MAX_SEARCH_SECONDS} s to match: use a simpler pattern"
+        return "" if matches else f"the body does not match {config.body_pattern.pattern!r}"
 
     async def close(self) -> None:
         if self._session is not None:
@@ -163,38 +177,6 @@ def _shorten_url(url: str) -> str:
     """Return the URL without its login, and short enough to leave room for the reason in an error."""
     shown = re.sub(r"//[^/?#]*@", "//", url, count=1)
     return shown if len(shown) <= _MAX_URL_CHARS else f"{shown[:_MAX_URL_CHARS]}…"
-
-
-def _check_response(config: HttpConfig, sender: str, status: int, body: bytearray) -> str:
-    """Explain why the response isn't the expected one. Returns an empty string if it is."""
-    if not (status in config.success_codes if config.success_codes else 200 <= status <= 299):
-        expected = ", ".join(map(str, config.success_codes)) or "2xx"
-        return f"{sender} answered {status}, expected {expected}"
-    if config.body_pattern is not None:
-        matches = _search_with_timeout(config.body_pattern, body.decode(errors="replace"))
-        if matches is None:
-            return f"expectBody took longer than {_MATCH_TIMEOUT_SECONDS} s to match: use a simpler pattern"
-        if not matches:
-            return f"the body does not match {config.body_pattern.pattern!r}"
-    return ""
-
-
-def _search_with_timeout(pattern: Pattern, text: str) -> bool | None:
-    """Search for the pattern. Returns None after a timeout: some patterns never finish, and block the event loop."""
-
-    def give_up(_signum: int, _frame: FrameType | None) -> None:
-        raise TimeoutError
-
-    previous_handler = signal.signal(signal.SIGALRM, give_up)  # `re` checks for signals while it searches
-    try:
-        signal.setitimer(signal.ITIMER_REAL, _MATCH_TIMEOUT_SECONDS)
-        matches = pattern.search(text) is not None
-        signal.setitimer(signal.ITIMER_REAL, 0)
-        return matches
-    except TimeoutError:
-        return None
-    finally:
-        signal.signal(signal.SIGALRM, previous_handler)
 
 
 async def _get_tls_context(config: HttpConfig) -> ssl.SSLContext:

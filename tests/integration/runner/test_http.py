@@ -103,6 +103,7 @@ async def request(agent: Agent, url: str, **config: str) -> ExecutionEnded:
         ("/code/404", {"expectCode": "404, 410"}, ExecutionState.SUCCESS, ""),
         ("/code/200", {"expectCode": "201,204"}, ExecutionState.FAILED, "the server answered 200, expected 201, 204"),
         ("/code/200", {"expectBody": "^answer of .*200$"}, ExecutionState.SUCCESS, ""),
+        ("/code/200", {"expectBody": r"^\p{Ll}+ of .*200\z"}, ExecutionState.SUCCESS, ""),
         ("/code/200", {"expectBody": "question"}, ExecutionState.FAILED, "match 'question'"),
         ("/code/200", {"expectBody": "(a"}, ExecutionState.FAILED, "executor_config.expectBody"),
         ("/redirect", {}, ExecutionState.SUCCESS, ""),
@@ -178,8 +179,13 @@ async def test_a_server_that_does_not_listen(agent: Agent):
     assert re.fullmatch(f"dkron: GET http://127.0.0.1:{port}/: .*Connection refused\n", ended.tail.decode())
 
 
-async def test_a_slow_pattern_does_not_block_other_executions(agent: Agent, url: str):
-    ended = await request(agent, url + "/many-a", expectBody="(a+)+$")
+@pytest.mark.parametrize(
+    ("path", "pattern"),
+    [("/many-a", "(a+)+$"), ("/large", r"\w*+!"), ("/large", r"\p{Greek}?" + "[x-z]{0,900}" * 5 + "!")],
+    ids=["backtracking", "deaf to signals", "RE2"],
+)
+async def test_a_slow_pattern_does_not_block_other_executions(agent: Agent, url: str, path: str, pattern: str):
+    ended = await request(agent, url + path, expectBody=pattern)
     assert ended.state is ExecutionState.FAILED
     assert "use a simpler pattern" in ended.error
     assert (await request(agent, url + "/many-a", expectBody="a+b$")).state is ExecutionState.SUCCESS

@@ -1,0 +1,69 @@
+"""Searches texts for users' regular expressions, in a process of its own.
+
+Some searches never finish. A thread would hold the interpreter meanwhile, and neither `re` nor RE2 reliably notices a
+signal. So the kernel ends the process when a search has used up its time, and the next search starts a new one."""
+
+from __future__ import annotations
+
+import pickle
+import re
+import subprocess
+import sys
+from contextlib import suppress
+from typing import IO, Final, cast
+
+from dkronpy.core.values.go_pattern import Pattern
+from dkronpy.util.threads import DaemonThreadPool
+
+MAX_SEARCH_SECONDS: Final = 0.5
+"""This is processor time, so a busy machine makes no search fail."""
+_PROGRAM: Final = f"""
+import importlib, os, pickle, signal, sys
+signal.signal(signal.SIGPROF, signal.SIG_DFL)
+while sys.stdin.buffer.peek():
+    library, expression, data = pickle.load(sys.stdin.buffer)
+    pattern = importlib.import_module(library).compile(expression)
+    signal.setitimer(signal.ITIMER_PROF, {MAX_SEARCH_SECONDS})
+    found = pattern.search(data.decode(errors="replace"))
+    signal.setitimer(signal.ITIMER_PROF, 0)
+    os.write(1, b"y" if found else b"n")
+"""
+"""The program is a text, because an upgrade may replace the source files while a runner lives."""
+
+
+class PatternSearcher:
+    """Runs one search at a time. The first one starts the process, which ends when the runner does."""
+
+    def __init__(self) -> None:
+        self._thread = DaemonThreadPool("the search of a response")
+        self._pipes: tuple[IO[bytes], ...] = ()
+
+    async def search(self, pattern: Pattern, data: bytes) -> bool | None:
+        """Return whether the text in `data` has a match, or None if the search took too long. Raises OSError."""
+        library = "re" if isinstance(pattern, re.Pattern) else "re2"
+        return await self._thread.run(self._search, pickle.dumps((library, pattern.pattern, data)))
+
+    def _search(self, question: bytes) -> bool | None:
+        if self._pipes:
+            with suppress(BrokenPipeError):  # The process has ended since the last search.
+                return self._ask(question)
+        process = subprocess.Popen(
+            (sys.executable, "-P", "-W", "ignore", "-c", _PROGRAM), stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
+        process.returncode = 0  # The runner reaps all children, so `Popen` must not wait for this process id.
+        self._pipes = cast("tuple[IO[bytes], ...]", (process.stdin, process.stdout))
+        return self._ask(question)
+
+    def _ask(self, question: bytes) -> bool | None:
+        questions, answers = self._pipes
+        answer = b""
+        try:
+            questions.write(question)
+            questions.flush()
+            answer = answers.read(1)
+        finally:
+            if not answer:
+                self._pipes = ()
+                answers.close()
+                questions.close()
+        return answer == b"y" if answer else None
