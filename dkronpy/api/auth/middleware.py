@@ -17,6 +17,7 @@ from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.context import ApiHooks, Services
 from dkronpy.api.base.requests import SAFE_METHODS, is_ping, is_signed_link, route_pattern
 from dkronpy.api.base.responses import EXPECTED_ERRORS, HttpError, to_problem
+from dkronpy.api.base.time_slicer import Pacer
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.times import format_rfc3339
@@ -39,6 +40,7 @@ class ApiMiddleware:
         self._callers = callers
         self._write_checks = [one.check_write for one in hooks]
         self._node = services.settings().node_name
+        self._pacer = Pacer()
         self._use_settings(services.settings())
 
     def _use_settings(self, settings: Settings) -> None:
@@ -98,7 +100,9 @@ class ApiMiddleware:
                     if request.method not in SAFE_METHODS:
                         for check in self._write_checks:
                             check(request)
-                    response = await handler(request)
+                    # A request with nothing to parse, such as a health check, never waits for the others.
+                    has_input = request.body_exists or "?" in request.raw_path
+                    response = await (self._pacer.run(handler(request)) if has_input else handler(request))
                 except Exception as error:  # noqa: BLE001 - `_to_problem` logs unexpected errors
                     response = self._to_problem(request, error).response()
             # A stream has sent its headers already.

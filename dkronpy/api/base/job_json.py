@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeVar
@@ -10,6 +11,7 @@ from typing import Final, NamedTuple, TypeVar
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.responses import encode
 from dkronpy.api.base.schemas import describe_job
+from dkronpy.api.base.time_slicer import SLICE_SECONDS
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.options.hidden_options import mask_hidden_options
@@ -24,7 +26,6 @@ from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 MAX_CACHED_JOBS: Final = 20_000
 _MAX_CACHED_LISTS: Final = 16
 """For how many sets of roles the array of all jobs is cached."""
-_ITEMS_PER_TURN: Final = 500
 _SEARCHED_OPTIONS: Final = ("command", "script", "env_file", "url")
 _Item = TypeVar("_Item")
 NEVER: Final = 1 << 63
@@ -243,9 +244,11 @@ def _build_search_text(job: Job) -> str:
     return "\n".join(parts).lower()
 
 
-async def cooperatively(items: Iterable[_Item], at_once: int = _ITEMS_PER_TURN) -> AsyncIterator[_Item]:
-    """Yield the items, and let other tasks run after each `at_once` of them."""
-    for index, item in enumerate(items, 1):
+async def cooperatively(items: Iterable[_Item]) -> AsyncIterator[_Item]:
+    """Yield the items, and let other tasks run whenever the caller has worked on them for some milliseconds."""
+    until = time.monotonic() + SLICE_SECONDS
+    for item in items:
         yield item
-        if index % at_once == 0:
+        if time.monotonic() > until:
             await asyncio.sleep(0)
+            until = time.monotonic() + SLICE_SECONDS

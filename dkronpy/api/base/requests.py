@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import msgspec
 from aiohttp import web
@@ -13,9 +13,15 @@ from dkronpy.api.base.describe import HttpHeader
 from dkronpy.api.base.responses import HttpError, invalid
 from dkronpy.util.files.documents import VerbatimFloat, parse_single_document
 from dkronpy.util.files.text import FormatError, decode_text
+from dkronpy.util.threads import DaemonThreadPool
 
 MAX_BODY_BYTES: Final = 1 << 20
 """Restores and imports have their own limits."""
+MAX_BODY_VALUES: Final = 100_000
+"""The most JSON values in a body. Each takes some microseconds to validate, and the loop waits meanwhile."""
+MAX_BULK_VALUES: Final = 4_000_000
+MAX_BULK_ENTRIES: Final = 200_000
+"""In a body with many jobs: the most values in all, and the most entries in one list or object."""
 SAFE_METHODS: Final = frozenset({"GET", "HEAD"})
 """The methods that change nothing."""
 URLENCODED: Final = "application/x-www-form-urlencoded"
@@ -54,7 +60,23 @@ async def read_body(request: web.Request, max_bytes: int | None = None) -> bytes
 
 
 def decode(raw: bytes) -> Any:
-    """Decode JSON, also with a byte-order mark or in UTF-16. Numbers keep their text. Raises HttpError 400."""
+    """Decode JSON, also with a byte-order mark or in UTF-16. Numbers keep their text. Raises HttpError 400
+    or 413."""
+    return _limit_values(_parse_json(raw), len(raw))
+
+
+def _limit_values(body: Any, size: int) -> Any:
+    """Return a decoded body that had `size` bytes. Raises HttpError 413 if it has too many values."""
+    values: list[object] = [body] if size > 2 * MAX_BODY_VALUES else []  # Each value takes at least two bytes.
+    for value in values:
+        if isinstance(value, (dict, list)):
+            values += cast("Any", value.values() if isinstance(value, dict) else value)
+            if len(values) > MAX_BODY_VALUES:
+                raise HttpError(413, f"an object or list has more than {MAX_BODY_VALUES:,} values in all: send fewer")
+    return body
+
+
+def _parse_json(raw: bytes) -> Any:
     try:
         return _DECODER.decode(raw)
     except RecursionError:
@@ -74,6 +96,8 @@ def decode_as_go(raw: bytes) -> tuple[Any, list[tuple[str, str]]]:
     try:
         return decode(raw), []
     except HttpError as problem:
+        if problem.status == 413:
+            raise
         text = raw.decode(errors="replace").strip()
         text = _ESCAPE_PATTERN.sub(lambda escape: "\ufffd" if escape["half"] else escape[0], text)
         try:
@@ -87,7 +111,57 @@ def decode_as_go(raw: bytes) -> tuple[Any, list[tuple[str, str]]]:
         "the text after the first JSON object is ignored: send only that object": end < len(text),
         "characters that are not valid UTF-8 are replaced by \ufffd: send UTF-8": "\ufffd" in text[:end],
     }
-    return data, [("", message) for message, applies in flaws.items() if applies]
+    return _limit_values(data, len(raw)), [("", message) for message, applies in flaws.items() if applies]
+
+
+# ---- Bodies with many jobs. No other thread runs during one call of the decoder, so they are decoded in small pieces.
+
+
+class _Key(str):
+    """A key that the decoder passes through Python code, where other threads get their turns."""
+
+    __slots__ = ()
+
+
+_SPLITTER: Final = msgspec.json.Decoder(
+    list[msgspec.Raw] | dict[_Key, msgspec.Raw] | str, dec_hook=lambda _, key: _Key(key)
+)
+BULK_THREAD: Final = DaemonThreadPool("large requests")
+"""One thread is enough for work in Python, and each further one would take turns away from the loop."""
+
+
+async def decode_bulk(raw: bytes, levels: int = 2) -> Any:
+    """Decode JSON of any size. The values that are `levels` deep in it have the limits of a whole body, like the jobs
+    in `{"jobs": [...]}`. Raises HttpError 400 or 413."""
+    if len(raw) <= 2 * MAX_BODY_VALUES:
+        return decode(raw)
+    return await BULK_THREAD.run(_decode_large, raw, levels)
+
+
+def _decode_large(raw: bytes, levels: int) -> Any:
+    if sum(raw.count(mark) for mark in b",[{") > MAX_BULK_VALUES:
+        raise HttpError(413, f"the body has more than {MAX_BULK_VALUES:,} values: send fewer jobs at once")
+    try:
+        return _decode_pieces(decode_text(raw).encode(), levels)
+    except (FormatError, msgspec.DecodeError, RecursionError) as error:
+        if len(raw) <= MAX_BODY_BYTES:
+            return decode(raw)  # This explains the mistake better.
+        raise HttpError(400, f"the body is not a JSON object or list: {error}") from None
+
+
+def _decode_pieces(raw: bytes | msgspec.Raw, levels: int) -> Any:
+    if len(raw) <= (2 * MAX_BODY_VALUES if levels else MAX_BODY_BYTES):
+        return _limit_values(_DECODER.decode(raw), len(raw))
+    if not levels:
+        raise HttpError(413, f"a job or calendar in the body is too large: at most {MAX_BODY_BYTES} bytes are allowed")
+    pieces = _SPLITTER.decode(raw)
+    if isinstance(pieces, str):
+        return pieces
+    if len(pieces) > MAX_BULK_ENTRIES:
+        raise HttpError(413, f"a list or object has more than {MAX_BULK_ENTRIES:,} entries: send fewer at once")
+    if isinstance(pieces, list):
+        return [_decode_pieces(piece, levels - 1) for piece in pieces]
+    return {str(key): _decode_pieces(piece, levels - 1) for key, piece in pieces.items()}
 
 
 # ---- Entity tags in the headers If-Match and If-None-Match.

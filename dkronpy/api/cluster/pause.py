@@ -36,7 +36,6 @@ log = logging.getLogger(__name__)
 MAX_LISTED_JOBS: Final = 1000
 _MAX_READ_RUNS: Final = 10_000
 _HISTORY_TIMEOUT_SECONDS: Final = 3.0
-_JOBS_PER_TURN: Final = 100
 _PAUSE_BODY: Final = InBody(object_of(reason=NOTE_SCHEMA) | {"nullable": True})
 
 
@@ -72,7 +71,7 @@ class PauseRoutes(ContextResource, tag="cluster"):
         recorded = await self._read_skipped_fires(pause)
         exclusions = self._context.exclusions
         skipped: list[SkippedJobSchema] = []
-        async for stored in cooperatively([*visibility.jobs.values()], _JOBS_PER_TURN):
+        async for stored in cooperatively([*visibility.jobs.values()]):
             if not _is_started_here(job := stored.value):
                 continue
             schedule = readable_schedule(job)

@@ -20,7 +20,7 @@ from dkronpy.api.base.describe import JsonObject, MediaTypes, array_of, schema_r
 from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import ExistingJob, InBody
 from dkronpy.api.base.query import QueryFlag
-from dkronpy.api.base.requests import decode, read_body
+from dkronpy.api.base.requests import decode_bulk, read_body
 from dkronpy.api.base.responses import FieldErrorSchema, HttpError, encode, invalid, to_problem
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS
@@ -47,8 +47,6 @@ from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError, OwnedByDirectoryError
 from dkronpy.storage.store.contract import StoreError
 
-_JOBS_PER_TURN: Final = 25
-"""How many jobs are checked before other tasks get a turn. That takes some milliseconds."""
 _SHOWN_FIRES: Final = 3
 """How many fires of the old and the new schedule a dry run returns."""
 _JOB_DEFAULTS: Final = Job(name="").to_document()
@@ -91,7 +89,7 @@ class AppliedSchema(msgspec.Struct, frozen=True):
 
 async def read_bulk_json(request: Request) -> Any:
     """Return the decoded body of a request that may have many jobs."""
-    return decode(await read_body(request, validation.MAX_BULK_BYTES))
+    return await decode_bulk(await read_body(request, validation.MAX_BULK_BYTES))
 
 
 BULK_SCHEMAS: Final[dict[str, JsonObject]] = {
@@ -149,7 +147,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             if not body.dry_run:
                 await asyncio.gather(*(self._write(request, plan) for plan in writes))
             problems |= {plan.action: plan.problem for plan in batch if plan.problem}
-            rows = [encode(self._describe(plan, exclusions, placements)) for plan in batch]
+            rows = [encode(self._describe(plan, exclusions, placements)) async for plan in cooperatively(batch)]
             await response.write(separator + b",".join(rows))
             separator = b","
             await asyncio.sleep(0)
@@ -178,7 +176,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         plans, batches = await self._validate(request, body)
         for name, plan in plans.items():
             others.pop(plan.former_name or name, None)
-        async for plan in cooperatively(plans.values(), _JOBS_PER_TURN):
+        async for plan in cooperatively(plans.values()):
             _choose_action(plan, body.applied_set)
             self._check_allowed(request, scope, plan, audited=not preview)
             apply_plan.warn_about_sets(plan, others)
@@ -190,7 +188,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             removals = apply_plan.plan_removals(body, others)
             if errors := [*apply_plan.find_removal_errors(body, plans, removals, self._mirror, visibility)]:
                 raise SpecError([("prune", error) for error in errors[: validation.MAX_ERRORS]])
-            async for plan in cooperatively(removals.values(), _JOBS_PER_TURN):
+            async for plan in cooperatively(removals.values()):
                 self._check_allowed(request, scope, plan, audited=not preview)
             # Dependents go first, because a parent can't be deleted before them.
             batches += reversed(validation.order_in_batches({name: plan.job for name, plan in removals.items()}, None))
@@ -317,7 +315,10 @@ async def validate_jobs(
     checked: dict[str, JobPlan] = {}
     indexes: dict[str, int] = {}
     errors: list[tuple[str, str]] = []
-    async for index, data in cooperatively(enumerate(documents), _JOBS_PER_TURN):
+    async for index, data in cooperatively(enumerate(documents)):
+        if len(errors) >= validation.MAX_ERRORS:
+            del errors[validation.MAX_ERRORS :]
+            raise SpecError([*errors, ("", f"these are the first {len(errors)} problems")])
         name = validation.name_in(data) or ""
         if name and name in indexes:
             errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{indexes[name]}: keep one"))
@@ -332,14 +333,10 @@ async def validate_jobs(
                 plan.warn(*warning)
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
-        if len(errors) >= validation.MAX_ERRORS:
-            del errors[validation.MAX_ERRORS :]
-            raise SpecError([*errors, ("", f"these are the first {len(errors)} problems")])
     jobs = {name: each.job for name, each in checked.items()}
+    order = partial(validation.order_in_batches, jobs, context.services.mirror)
     try:
-        parts = validation.order_in_batches(
-            jobs, context.services.mirror, lambda name: f"jobs.{indexes[name]}", indexes, visibility.sees_parent
-        )
+        parts = await asyncio.to_thread(order, lambda name: f"jobs.{indexes[name]}", indexes, visibility.sees_parent)
     except SpecError as error:
         raise SpecError(errors + error.errors) from None
     if errors:

@@ -31,8 +31,6 @@ _SEVERITY_RANKS: Final = {
     OutageKind.UNUSUAL: 2,
 }
 """The most severe problems have the lowest ranks."""
-_JOBS_PER_TURN: Final = 50
-"""For how many jobs the ancestors are searched before other tasks get a turn."""
 
 
 class OutageSchema(msgspec.Struct, frozen=True, gc=False):
@@ -136,7 +134,7 @@ class OutageLister(ContextUser):
         generation = self._generation
         blocked = defaultdict[str, list[str]](list)
         dependents = {name for names in mirror.dependents.values() for name in names}
-        async for name in cooperatively(dependents, _JOBS_PER_TURN):
+        async for name in cooperatively(dependents):
             for blocker in find_blocking_ancestors(mirror, mirror.jobs[name].value) if name in mirror.jobs else ():
                 blocked[blocker].append(name)
         # Other tasks have run meanwhile, so the result is only cached if nothing has changed.

@@ -24,7 +24,6 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.features.migration.sources.cron.pasted import PastedCrontab, PastedLine, read_pasted
 
 _SHOWN_FIRES: Final = 3
-_LINES_PER_TURN: Final = 10
 _EXAMPLE: Final = {"example": "30 2 * * * /opt/backup.sh"}
 _CrontabBody = Annotated[PastedCrontab, InBody(required=True, strict=True, adjust={"text": _EXAMPLE})]
 
@@ -88,7 +87,7 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         secrets = self._context.usable_secrets(request)
         rows = [
             self._describe(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
-            async for line in cooperatively(lines, _LINES_PER_TURN)
+            async for line in cooperatively(lines)
         ]
         return CrontabPreviewSchema(system, cron.value, question or None, rows)
 
