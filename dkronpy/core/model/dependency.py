@@ -157,7 +157,9 @@ def topological_layers(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
 
 def _find_loop(remaining: Mapping[str, Collection[str]]) -> list[str]:
     """Return a loop. Each of the given jobs must have a parent among them."""
-    path = [next(iter(remaining))]
-    while (parent := min(remaining[path[-1]])) not in path:
-        path.append(parent)
-    return [parent, *path[path.index(parent) :][::-1]]
+    positions: dict[str, int] = {}
+    name = next(iter(remaining))
+    while name not in positions:
+        positions[name] = len(positions)
+        name = min(remaining[name])
+    return [name, *[*positions][positions[name] :][::-1]]

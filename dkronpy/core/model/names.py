@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import fnmatch
-import functools
 import hashlib
 import re
 import unicodedata
@@ -77,13 +75,22 @@ def fields_from_mailto(mailto: str) -> dict[str, Any]:
 
 def matches_any_pattern(name: str, patterns: Sequence[str]) -> bool:
     """Return whether the name matches one of the patterns, in which `*` is the only wildcard."""
-    return bool(patterns) and _compile_patterns(tuple(patterns)).match(name) is not None
+    return any(_matches_pattern(name, pattern) if "*" in pattern else name == pattern for pattern in patterns)
 
 
-@functools.lru_cache(maxsize=4096)
-def _compile_patterns(patterns: tuple[str, ...]) -> re.Pattern[str]:
-    escaped = (pattern.replace("[", "[[]").replace("?", "[?]") for pattern in patterns)
-    return re.compile("|".join(map(fnmatch.translate, escaped)))
+def _matches_pattern(name: str, pattern: str) -> bool:
+    """Match without a regular expression, because compiling those of many long patterns would take seconds."""
+    first, _, rest = pattern.partition("*")
+    middle, _, last = rest.rpartition("*")
+    position = len(first)
+    end = len(name) - len(last)
+    if position > end or not name.startswith(first) or not name.endswith(last):
+        return False
+    for part in filter(None, middle.split("*")):
+        if (start := name.find(part, position, end)) < 0:
+            return False
+        position = start + len(part)
+    return True
 
 
 DRILL_JOB_NAME: Final = "dkron-drill"

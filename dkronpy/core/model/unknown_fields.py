@@ -89,7 +89,7 @@ def reject_synonyms(data: Mapping[str, object], known: Collection[str]) -> None:
 def suggest_field(name: str, known: Collection[str]) -> str:
     """Return the known field that a misspelt one probably means; empty if none is close. Known fields may be paths."""
     names = {_normalize(path.rpartition(".")[2]): path for path in reversed([*known])}
-    words = [word for word in re.split(r"[\W_]+", name) if word]
+    words = [word for word in re.split(r"[\W_]+", name[-_MAX_FIELD_NAME_CHARS:]) if word]
     normalized = _normalize(name)
     for guess in (normalized, *_NORMALIZED_SYNONYMS.get(normalized, ()), *(_normalize(word) for word in words[:0:-1])):
         if guess in names:
@@ -143,8 +143,9 @@ def _check_options(job: _Object, top_level: Collection[str]) -> Iterator[FieldPr
     description = _find_executor(executor)
     if isinstance(config, dict) and (not executor or description or _find_executor(as_choice(executor))):
         known = _executor_options(description)
+        mistakes = dict(find_script_mistakes(str(executor), config))
         for field, message in _check_keys(config, known, "executor_config.", (), top_level, _hint_other_executors):
-            yield field, dict(find_script_mistakes(str(executor), config)).get(field, message)
+            yield field, mistakes.get(field, message)
     if isinstance(configs, dict):
         for name, options in cast("_Object", configs).items():
             if isinstance(options, dict) and name in processors.BUILT_IN_PROCESSORS:

@@ -16,6 +16,7 @@ MAX_VALUES_PER_CHECK: Final = 20
 MAX_LABEL_CHARS: Final = 64
 _ITEM_PATTERN: Final = re.compile(r"""\s*(?:'((?:[^']|'')+)'|([^\s='|]+))=([^\s;]*)(?:;\S*)?(?=\s|$)""")
 """label=value;warning;critical;minimum;maximum"""
+_WORD_PATTERN: Final = re.compile(r"\S+")
 _VALUE_PATTERN: Final = re.compile(
     r"([-+]?(?:[0-9]{1,30}(?:[.,][0-9]{0,30})?|[.,][0-9]{1,30}))(?:[eE]([+-]?[0-9]{1,2}))?([^\s0-9=;:',.+-]{0,8})"
 )
@@ -88,6 +89,5 @@ def _parse_items(text: str) -> Iterator[PerformanceValue]:
                 number = value[1].replace(",", ".") + (f"e{value[2]}" if value[2] else "")
                 yield PerformanceValue(label, float(number), value[3])
         else:  # Skip a malformed word.
-            rest = data[position:].lstrip()
-            word = rest.split(None, 1)[0] if rest else ""
-            position = len(data) - len(rest) + len(word)
+            word = _WORD_PATTERN.search(data, position)
+            position = word.end() if word else len(data)

@@ -24,6 +24,10 @@ from dkronpy.core.values.go_pattern import Pattern, PatternError, compile_go_pat
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 
 _MAX_PATTERN_CHARS: Final = 10_000
+_LAST_LISTED_CHAR: Final = 0xFFFF
+"""To compile a range such as `[a-z]`, `re` visits each of its characters up to this one."""
+_MAX_WIDE_RANGES: Final = 40
+_RANGE_END_PATTERN: Final = re.compile(r"-(?:\\u([0-9a-fA-F]{4})|([^\0-\xff])|\\[UN])")
 _TOKEN_PATTERN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")  # RFC 9110, 5.6.2
 _CERTIFICATE_PATTERN: Final = re.compile(r"(?a)-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 
@@ -140,12 +144,23 @@ def _compile_pattern(text: str) -> Pattern:
     if len(text) > _MAX_PATTERN_CHARS:
         raise ValueError(f"is longer than {_MAX_PATTERN_CHARS} characters: {fix} of at most that length")
     try:
+        _check_ranges(text)
         with warnings.catch_warnings(action="ignore"):  # `re` warns of syntax that a later Python may change.
             return re.compile(text)
     except (re.error, OverflowError, RecursionError) as error:
         with suppress(PatternError):
             return compile_go_pattern(text)  # Some syntax only exists in Go, such as \p{L}
         raise ValueError(f"is not a regular expression ({error}): {fix}") from None
+
+
+def _check_ranges(pattern: str) -> None:
+    """Raise `re.error` if the ranges of characters in a pattern would take too long to compile."""
+    ends = (
+        int(code, 16) if code else ord(char) if char else _LAST_LISTED_CHAR
+        for code, char in _RANGE_END_PATTERN.findall(pattern)
+    )
+    if sum(min(end, _LAST_LISTED_CHAR) for end in ends) > _MAX_WIDE_RANGES * _LAST_LISTED_CHAR:
+        raise re.error("it has too many wide ranges of characters")
 
 
 HTTP_DESCRIPTION: Final = PluginDescription(

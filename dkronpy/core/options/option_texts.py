@@ -21,7 +21,7 @@ from dkronpy.core.values.scalars import as_bool, as_choice, as_text, describe_ty
 from dkronpy.core.values.units import format_duration, format_size, parse_bytes, parse_duration
 
 _Converters = Mapping[str, Callable[[Any], Any]]
-_PORTABLE_DURATION_PATTERN: Final = re.compile(r"(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[nuµμm]?s|[mhd]))+|0")
+_PORTABLE_DURATION_PATTERN: Final = re.compile(r"(?:(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[nuµμm]?s|[mhd]))+|0")
 _PORTABLE_SIZE_PATTERN: Final = re.compile(r"\s*[0-9]{1,15}(?:\.[0-9]{1,9})?\s*[KMGT]?B\s*", re.IGNORECASE | re.ASCII)
 """The durations and sizes that 0.1.0 reads."""
 

@@ -14,7 +14,7 @@ from dkronpy.core.options.options import FieldProblem, reject_nul
 MAX_SCRIPT_BYTES: Final = 64_000
 """Half of a job's largest size, which leaves room for escapes and for the other fields."""
 _SHEBANG_PATTERN: Final = re.compile(r"\ufeff?\s*#!(.*)")
-_ENV_PATTERN: Final = re.compile(r"((?:/usr)?/bin/env)(?:\s+|$)(?:-S\s*|--split-string[= ])?(.*)")
+_ENV_PATTERN: Final = re.compile(r"((?:/usr)?/bin/env)(?:\s++|$)(?:-S\s*+|--split-string[= ])?(.*)")
 _ENV_SYNTAX_PATTERN: Final = re.compile(r"^-|^\w+=|[$\\]")
 _PYTHON_PATTERN: Final = re.compile(r"\b(?:python[\d.]*|uv|pipx)(?:\s|$)")
 

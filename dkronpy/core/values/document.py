@@ -7,6 +7,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Mapping
 from enum import Enum
+from itertools import islice
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, NamedTuple, Self, Union, cast, get_args, get_origin
 
@@ -149,7 +150,22 @@ def _add_coercions(schema: Any) -> Any:
         inner["items_schema"] = [_add_coercions(item) for item in schema["items_schema"]]
     schema = cast("CoreSchema", {**schema, **inner})
     convert = _CONVERTERS.get(schema["type"])
+    if schema["type"] in ("tuple", "dict"):
+        schema = _limit_errors(schema)
     return schema if convert is None else core_schema.no_info_before_validator_function(convert, schema)
+
+
+def _limit_errors(schema: Any) -> Any:
+    """Keep pydantic from describing every mistake in a very long list or object, which would take seconds."""
+    if (most := schema.get("max_length")) is None:
+        return {**schema, "fail_fast": True} if schema["type"] == "tuple" else schema
+
+    def shorten(entries: Any) -> Any:  # One entry too many is enough for the error.
+        if isinstance(entries, dict) and len(entries) > most:
+            return dict(islice(cast("dict[Any, Any]", entries).items(), most + 1))
+        return entries[: most + 1] if isinstance(entries, list) else entries
+
+    return core_schema.no_info_before_validator_function(shorten, schema)
 
 
 @functools.cache

@@ -149,7 +149,7 @@ def format_approximate_duration(seconds: float) -> str:
 # ---- Sizes as text, such as 512MB.
 
 _SIZE_PATTERN: Final = re.compile(
-    r"\s*([0-9]{1,19}|[0-9]{1,15}(?:\.|,(?![0-9]{3}(?![0-9])))[0-9]{1,9})\s*([KMGT]?)(?:(?<=[KMGT])I?B?|B|BYTES?)?\s*",
+    r"([0-9]{1,19}|[0-9]{1,15}(?:\.|,(?![0-9]{3}(?![0-9])))[0-9]{1,9})\s*([KMGT]?)(?:(?<=[KMGT])I?B?|B|BYTES?)?",
     re.IGNORECASE | re.ASCII,
 )
 _SIZE_UNITS: Final = {"B": 1, "KB": 1 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}
@@ -170,7 +170,7 @@ def parse_size(text: str) -> int:
 def parse_bytes(text: str) -> int:
     """Return the size in bytes, which are the default unit. `512M`, `512MB` and `512MiB` are equal. Raises
     ValueError."""
-    match = _SIZE_PATTERN.fullmatch(text)
+    match = _SIZE_PATTERN.fullmatch(text.strip())
     if match is None:
         raise ValueError(f"{text[:80]!r} is not a size: write a number with one of B, KB, MB, GB, TB, such as 512MB")
     factor = _SIZE_UNITS[match[2].upper() + "B"]

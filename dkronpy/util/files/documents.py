@@ -21,6 +21,8 @@ MAX_INTEGER_DIGITS: Final = 1000
 """Python itself refuses to parse more than 4,300 digits."""
 MAX_ALIASED_VALUES: Final = 200_000
 """This keeps a small YAML file from expanding exponentially through aliases."""
+_CHARS_PER_VALUE: Final = 300
+"""A long text counts as several values, because each alias of it is written out in JSON."""
 _SURROGATE_PATTERN: Final = re.compile(r"\\u[dD][89a-fA-F]")
 INVISIBLE_CHARS: Final = "\u00a0\u2007\u202f\u200b\u2060\ufeff"
 """Characters that users copy from web pages together with a name, without seeing them."""
@@ -241,6 +243,7 @@ class _YamlBuilder:
         self._value_count += 1
         if kind is yaml.ScalarEvent:
             value = _build_scalar(event)
+            self._value_count += len(event.value) // _CHARS_PER_VALUE
             if event.anchor is not None and value is None:
                 raise _error_at(event, "a value can't begin with &")
         elif kind is yaml.AliasEvent:
@@ -268,6 +271,7 @@ class _YamlBuilder:
             key: object = None if is_scalar and event.anchor is None else self._build_value(event, depth)
             if is_scalar:
                 key = event.value
+                self._value_count += len(event.value) // _CHARS_PER_VALUE
             if not isinstance(key, str):
                 raise _error_at(event, "a key must be text: put the value in quotes if it begins with {")
             if not key.isascii() and is_scalar and event.implicit[0] and key.strip(INVISIBLE_CHARS) != key:
@@ -283,9 +287,9 @@ class _YamlBuilder:
                 raise _error_at(event, _duplicate_key_message(key))
             else:
                 mapping[key] = value
-        for part in merged:
-            mapping = {**part, **mapping}
-        return mapping
+        if not merged:
+            return mapping
+        return {key: value for part in (*reversed(merged), mapping) for key, value in part.items()}
 
     def _resolve_alias(self, event: Any) -> Any:
         """Return a copy of the value with an anchor."""

@@ -37,7 +37,7 @@ _YAML_FIXES: Final = (
     ("entries are not allowed", "put the {name} in quotes, or begin the list on the next line"),
 )
 """Pairs of a fragment of libyaml's error message, in libyaml's spelling, and the fix."""
-_KEY_PATTERN: Final = re.compile(r"([\w-]+)\s*:\s")
+_KEY_PATTERN: Final = re.compile(r"(?<![\w-])([\w-]+)\s*:\s")
 
 
 def explain_json_error(error: json.JSONDecodeError) -> str:
@@ -85,7 +85,7 @@ def explain_yaml_error(error: yaml.MarkedYAMLError, text: str) -> str:
     elif "mapping values are not allowed" in problem:
         above = lines[mark.line - 1] if mark.line else ""
         fix = "put the value in quotes if it contains ': ', or correct the indentation"
-        if re.match(r"[\s-]*[\w-]+:[^ ]", above):
+        if re.match(r"[\s-]*+[\w-]*+(?<=[\w-]):[^ ]", above):
             fix = f"write a space after the colon in line {mark.line}"
     elif "expected key" in problem:
         fix = "indent the line like the ones above"
