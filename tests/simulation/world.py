@@ -131,14 +131,14 @@ class World:
 
     # ---- what users do
 
-    def put(self, job: Job, *, restored: JobState | None = None) -> Job:
+    def put(self, job: Job, *, restored: JobState | None = None, dependents: int = 0) -> Job:
         """Write a definition, as the API does."""
         old = self.store.jobs.get(job.name)
         edits = self.store.edits.get(job.name)
         since = max(self._skewed(), edits[-1].since + 1 if edits else 0)
         job = msgspec.structs.replace(job, since=since, created=since if old is None else old.created)
         self.store.jobs[job.name] = job
-        self._edit(job.name, Edit(since, job=job, restored=restored))
+        self._edit(job.name, Edit(since, job=job, restored=restored, dependents=dependents))
         return job
 
     def delete(self, name: str) -> None:

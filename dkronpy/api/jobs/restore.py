@@ -21,7 +21,7 @@ from dkronpy.api.base.responses import HttpError, encode, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs import validation
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import Job, count_dependents
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.requests import BackupSet, parse_counters
@@ -96,10 +96,17 @@ class JobBackup:
 
     async def store(self, writer: JobRecordWriter, *, by: str, since: Mapping[str, int]) -> None:
         """Write the jobs, parents before their dependents. `since` has that argument of `writer.put` for each job."""
+        dependents = count_dependents(self.jobs.values())
 
         async def put(name: str) -> None:
-            keep = name in self._keep_shadow
-            await writer.put(self.jobs[name], by=by, state=self.counters[name], since=since.get(name), keep_shadow=keep)
+            await writer.put(
+                self.jobs[name],
+                by=by,
+                state=self.counters[name],
+                since=since.get(name),
+                keep_shadow=name in self._keep_shadow,
+                dependents=dependents[name],
+            )
 
         for names in self._batches:
             await asyncio.gather(*map(put, names))

@@ -6,6 +6,7 @@ to the API reference."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from enum import StrEnum
 from typing import Annotated, Any, Final, cast
@@ -371,9 +372,16 @@ class Edit(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     job: Job | None = None
     restored: JobState | None = None
     """The job's counters, if the edit restores it from a backup."""
+    dependents: int = 0
+    """The number of a new job's dependent jobs that are written right after it. Its fires wait for them."""
 
     @property
     def storable(self) -> object:
         """The value to encode for the store. See `Job.storable`."""
         job = None if self.job is None else self.job.storable
         return self if job is self.job else {**msgspec.to_builtins(self), "job": job}
+
+
+def count_dependents(jobs: Iterable[Job]) -> Counter[str]:
+    """Return how many of these jobs each parent has."""
+    return Counter(parent for job in jobs for parent in job.parents)

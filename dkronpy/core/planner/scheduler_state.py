@@ -176,7 +176,7 @@ class SchedulerState(JobDefinitions):
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or has_requests or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
-        times = [edits[0].since for edits in self.upcoming_edits.values()]
+        times = [*map(self.next_edit_time, self.upcoming_edits)]
         if (observer_time := self.observer.wake_at(now)) is not None:
             times.append(observer_time)
         timers = (self.later_triggers, self.runs.retries, self.external_run_checks, self.queue.deadlines)

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import Job, count_dependents
 from dkronpy.core.model.records import ConcurrencyGroup
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS
@@ -52,7 +52,8 @@ class DirectoryJobWriter:
     async def define(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> list[str]:
         """Write the jobs and groups that differ. Returns the problems. Raises StoreError."""
         problems = [await self._define_group(name, slots) for name, slots in groups.items()]
-        problems += await self._write_each(jobs, lambda name: self._put(jobs[name]))
+        dependents = count_dependents(jobs.values())
+        problems += await self._write_each(jobs, lambda name: self._put(jobs[name], dependents[name]))
         return [problem for problem in problems if problem]
 
     def find_missing(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> tuple[list[str], list[str]]:
@@ -86,7 +87,7 @@ class DirectoryJobWriter:
         jobs that another server has only disabled."""
         return record.source == self.source or (self.delete and record.removed_from == self.source)
 
-    async def _put(self, job: Job) -> None:
+    async def _put(self, job: Job, dependents: int) -> None:
         """Store a job, unless that would overwrite a different job that a user created. Raises JobError, StoreError."""
         current = self.catalog.mirror.jobs.get(job.name)
         old = None if current is None else current.value
@@ -95,7 +96,7 @@ class DirectoryJobWriter:
             if as_user_job != old:
                 fix = "delete or rename one of them"
                 raise writing.JobError("name", f"a different job of this name exists outside this directory: {fix}")
-        await self.catalog.jobs.put(job, by=self.by)
+        await self.catalog.jobs.put(job, by=self.by, dependents=dependents)
         if old is not None and old.removed_from:
             log.info("job is back in its directory: enabled again", extra={"directory": self.source, "job": job.name})
 

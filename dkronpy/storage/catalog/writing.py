@@ -319,11 +319,13 @@ class Writer:
         """Return the `audit` argument of `_update` for an event that doesn't depend on the record's values."""
         return lambda _old, _new: self._audit(by, action, kind, name, run=run, detail=detail)
 
-    def _put_revisions(self, revisions: Sequence[Job], by: str, restored: JobState | None = None) -> list[Put]:
+    def _put_revisions(
+        self, revisions: Sequence[Job], by: str, restored: JobState | None = None, dependents: int = 0
+    ) -> list[Put]:
         """Return the operations that record an edit for each of a job's revisions, and store the last revision as its
-        definition. `restored` has the counters from a backup."""
+        definition. `restored` and `dependents` are those of `Edit`."""
         newest = revisions[-1]
-        edits = [Edit(job.since, by, job, restored) for job in revisions]
+        edits = [Edit(job.since, by, job, restored, dependents) for job in revisions]
         puts = [Put(self._keys.edit(newest.name, edit.since), encode(edit.storable)) for edit in edits]
         return [Put(self._keys.job(newest.name), encode(newest.storable)), *puts]
 

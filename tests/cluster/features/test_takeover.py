@@ -78,6 +78,18 @@ def test_catches_up_on_the_fires_that_dkron_has_not_started(server: Agent, witne
     assert fires()[:4] == expected
 
 
+def test_each_run_that_is_caught_up_starts_its_dependent(server: Agent, witness: Witness) -> None:
+    last = time.time_ns() // SECOND - 4
+    due = {"schedule": "* * * * * *", "next": format_rfc3339((last + 1) * SECOND)}
+    parent = job("a-parent", witness.note("parent"), **due, expires_at=format_rfc3339((last + 3) * SECOND))
+    child = job("z-child", witness.note("child"), parent_job="a-parent")
+    # The leader adopts the child several steps after the parent.
+    others = [job(f"m{number}") for number in range(200)]
+    dkron.write_data_dir(server.data, [parent, *others, child], written=last * SECOND)
+    server.start()
+    assert_soon(lambda: sorted(witness.lines()) == ["child"] * 3 + ["parent"] * 3, 60, "three chains have run")
+
+
 def test_a_job_that_cannot_come_over_stays_a_warning(server: Agent) -> None:
     jobs = [
         job("good", schedule="@at 2999-01-01T00:00:00Z"),

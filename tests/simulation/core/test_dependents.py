@@ -7,6 +7,8 @@ import pytest
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason, Trigger
+from dkronpy.core.planner.timing.definitions import MAX_DEPENDENTS_WAIT_NS
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_scheduling import quiet, run
@@ -193,6 +195,33 @@ def test_a_run_counts_for_a_dependent_that_the_leader_has_not_adopted_yet(new_le
         world.take_lead()
     ask(world, "b")
     assert [len(groups(world, name)) for name in ("both", "alone", "joined")] == [1, 1, 1]
+
+
+@pytest.mark.parametrize("new_leader", [False, True])
+def test_a_new_parent_waits_for_the_dependents_that_are_written_after_it(new_leader: bool) -> None:
+    world = quick(after("a", "b"))
+    once = f"@at {format_rfc3339(world.now + 2 * SECOND)}"
+    world.put(Job("first", 0, schedule=once, tags={"node": "n1"}), dependents=1)
+    world.advance(5 * SECOND)
+    world.put(child("second", after("first")), dependents=1)
+    if new_leader:
+        world.crash()
+        world.take_lead()
+    world.advance(5 * SECOND)
+    world.put(child("third", after("second")))
+    world.advance(6 * SECOND)
+    assert [len(groups(world, name, ExecutionState.SUCCESS)) for name in ("first", "second", "third")] == [1, 1, 1]
+
+
+def test_a_new_parent_catches_up_if_its_dependents_never_arrive() -> None:
+    world = quick(after("a", "b"))
+    world.put(
+        Job("first", 0, schedule=f"@at {format_rfc3339(world.now + 2 * SECOND)}", tags={"node": "n1"}), dependents=1
+    )
+    world.advance(MAX_DEPENDENTS_WAIT_NS - SECOND)
+    assert not groups(world, "first")
+    world.advance(5 * SECOND)
+    assert len(groups(world, "first", ExecutionState.SUCCESS)) == 1
 
 
 def test_changed_parents_start_over() -> None:

@@ -21,10 +21,12 @@ from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import FireTimeline, compile_schedule, next_fire
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.zones import default_zone
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs
 
 log = logging.getLogger(__name__)
 
+MAX_DEPENDENTS_WAIT_NS = 30 * SECOND
+"""How long a new job waits for dependent jobs whose writer may have died. Its fires are caught up afterwards."""
 _EMPTY_STATE = JobState()
 
 
@@ -50,7 +52,8 @@ class JobDefinitions:
         self.timeline = FireTimeline()
         self.backlogs: dict[str, JobBacklog] = {}
         self.upcoming_edits: dict[str, deque[Edit]] = {}
-        """Edits that do not apply yet, by job, because the server that wrote them has a clock that is ahead."""
+        """Edits that do not apply yet, by job, because the server that wrote them has a clock that is ahead, or
+        because a new job waits for its dependent jobs."""
 
     def state(self, name: str) -> JobState:
         return self.states.get(name, _EMPTY_STATE)
@@ -179,12 +182,20 @@ class JobDefinitions:
         if edit.since > (known[-1].since if known else self.state(name).adopted):
             self.upcoming_edits.setdefault(name, deque()).append(edit)
 
+    def next_edit_time(self, name: str) -> TimeNs:
+        """Return when the job's first upcoming edit begins. Parents are written before their dependent jobs, so a new
+        parent waits for those: a run that ended in between would start none of them, and leave no record of that."""
+        edits = self.upcoming_edits[name]
+        is_incomplete = len(self.dependents.get(name, ())) < edits[0].dependents
+        waits = is_incomplete and len(edits) == 1 and self.state(name).adopting is None
+        return edits[0].since + (MAX_DEPENDENTS_WAIT_NS if waits else 0)
+
     def begin_edits(self, now: TimeNs) -> None:
         """Move the edits that apply now, or that an earlier leader has begun to adopt, to the job's backlog."""
         for name, edits in list(self.upcoming_edits.items()):
             adoption = self.state(name).adopting
             until = now if adoption is None else max(now, adoption.since)
-            while edits and edits[0].since <= until:
+            while edits and self.next_edit_time(name) <= until:
                 self._update_dependents(self.current(name), edits[0].job)
                 backlog = self.backlogs.setdefault(name, JobBacklog(self.jobs.get(name), []))
                 backlog.edits.append(edits.popleft())

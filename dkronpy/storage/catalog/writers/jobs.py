@@ -57,11 +57,13 @@ class JobRecordWriter(Writer):
         take: bool = False,
         since: TimeNs | None = None,
         keep_shadow: bool = False,
+        dependents: int = 0,
         check: Callable[[Job | None], object] = lambda _: None,
     ) -> JobWriteResult:
         """Create or replace a job. With `run`, also request a run. `state` has counters from a backup. `since`
         backdates a new job, so that it is due from that time on. `check` gets the replaced job and may raise an error.
-        With `keep_shadow`, the job inherits `shadow` from the replaced job.
+        With `keep_shadow`, the job inherits `shadow` from the replaced job. A new job doesn't fire before the
+        caller has also written that many `dependents` of it.
 
         A job that was loaded from a directory can only be replaced from that directory, or with `take`. Raises
         ParentNotFoundError, JobError (the parents form a loop), OwnedByDirectoryError or EditConflictError."""
@@ -70,7 +72,9 @@ class JobRecordWriter(Writer):
             check(old)
             return inherit_shadow(job, old) if keep_shadow else job
 
-        return await self._write(job.name, make, by=by, expect=expect, run=run, state=state, take=take, backdate=since)
+        return await self._write(
+            job.name, make, by=by, expect=expect, run=run, state=state, take=take, backdate=since, dependents=dependents
+        )
 
     async def change(
         self, name: str, edit: Callable[[Job], Job], *, by: str, expect: int | None = None, take: bool = False
@@ -96,6 +100,7 @@ class JobRecordWriter(Writer):
         state: JobState | None = None,
         take: bool = False,
         backdate: TimeNs | None = None,
+        dependents: int = 0,
     ) -> JobWriteResult:
         keys = self._keys
         while True:
@@ -131,7 +136,7 @@ class JobRecordWriter(Writer):
             counts = None if state is None or has_no_state else self._missing_counts(old, name, state)
             changed = old is None or counts is not None or job != msgspec.structs.replace(old, since=since)
             if changed:
-                operations += self._put_revisions([job], by, counts)
+                operations += self._put_revisions([job], by, counts, dependents if old is None else 0)
                 operations.append(self._audit_write(by, old, job, restored=state is not None))
                 if job.parents and not set(job.parents) <= set(() if old is None else old.parents):
                     # This makes a concurrent deletion of a new parent conflict.

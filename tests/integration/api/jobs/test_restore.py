@@ -135,6 +135,14 @@ async def test_restores_the_valid_jobs_and_names_the_others(node: ApiNode, api: 
     assert {name: job.value.owner for name, job in node.mirror.jobs.items()} == {"good": "first", "child": ""}
 
 
+async def test_new_parents_announce_the_dependents_that_follow(node: ApiNode, api: TestClient) -> None:
+    await create(api, "old")
+    jobs = [job("old", owner="ann"), job("new"), job("a", parent_job="new"), job("b", parent_job="new")]
+    await restored(api, json.dumps([*jobs, job("c", parent_job="old"), job("bad", parent_job="new", retries="x")]))
+    counts = [(await node.catalog.jobs.list_edits(name))[-1].dependents for name in ("old", "new", "a")]
+    assert counts == [0, 2, 0]
+
+
 async def test_restores_long_chains_and_jobs_with_stored_parents(node: ApiNode, api: TestClient) -> None:
     await create(api, "j0")
     chain = [job(f"j{n}", parent_job=f"j{n - 1}") for n in range(1, 51)]
