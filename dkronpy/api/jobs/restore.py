@@ -20,6 +20,7 @@ from dkronpy.api.base.requests import decode, read_body
 from dkronpy.api.base.responses import HttpError, encode, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs import validation
+from dkronpy.api.old_clients import is_client_before_0_3
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job, count_dependents
 from dkronpy.core.model.job_state import JobState
@@ -40,9 +41,18 @@ log = logging.getLogger(__name__)
 
 
 class JobBackup:
-    """Sorts the items of a backup into valid `jobs`, with their `counters`, and `refused` items."""
+    """Sorts the items of a backup into valid `jobs`, with their `counters`, and `refused` items. With `strict`, it
+    refuses the jobs that only Dkron would take, instead of amending them."""
 
-    def __init__(self, items: Iterable[Any], mirror: Mirror, members: Callable[[], Iterable[Member]] = tuple) -> None:
+    def __init__(
+        self,
+        items: Iterable[Any],
+        mirror: Mirror,
+        members: Callable[[], Iterable[Member]] = tuple,
+        *,
+        strict: bool = False,
+    ) -> None:
+        self._strict = strict
         self._members = members
         self._keep_shadow: set[str] = set()
         self.jobs: dict[str, Job] = {}
@@ -59,6 +69,8 @@ class JobBackup:
     def _add(self, item: object, mirror: Mirror) -> None:
         old = get_job_definition(mirror, validation.name_in(item) or "")
         # `@at` may be in the past, because the backup may contain jobs that have already fired.
+        if self._strict and isinstance(item, dict):  # no release has checked the processors of a backup
+            validation.validate_job({**item, "processors": None}, now=0, old=old)
         job = validation.validate_job(item, now=0, old=old, members=self._members, restoring=True)
         counters = parse_counters(item)
         if job.name in self.jobs:
@@ -124,7 +136,8 @@ class RestoreRoutes(ContextResource, tag="jobs"):
 
         If no job can be stored, the response is an error.
 
-        atomic: If one job can't be stored, store none, and respond with an error.
+        atomic: If one job can't be stored, store none, and respond with an error. The clients of releases 0.1.0 and
+            0.2.0 always get this.
         warnings: Return `success create NAME (warning: …)` for a job that lacks a channel, a secret, a calendar or mail
             for its owner.
         upload: What `GET /v1/jobs` returned. It can also be a file in the field `file` of a form
@@ -133,8 +146,10 @@ class RestoreRoutes(ContextResource, tag="jobs"):
         items = decode(upload)
         if not isinstance(items, list):
             raise invalid("", "a backup is a JSON list of jobs")
-        backup = JobBackup(cast("list[object]", items), self._mirror, self._cluster.members)
-        if atomic or not backup.jobs:
+        # These clients don't read the response, so only an error tells them that a job is missing or was changed.
+        strict = is_client_before_0_3(request)
+        backup = JobBackup(cast("list[object]", items), self._mirror, self._cluster.members, strict=strict)
+        if atomic or strict or not backup.jobs:
             backup.require_all()
         await backup.store(self._catalog.jobs, by=author_of(request), since={})
         if backup.refused:
