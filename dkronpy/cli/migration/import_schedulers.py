@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from dkronpy.features.migration.sources.cron.files import CrontabOptions
     from dkronpy.features.migration.sources.cron.importer import Crontab
 
-_ENVIRONMENT_FILE: Final = Path("/etc/environment")
 _TERMINAL_DEVICE: Final = "/dev/tty"
 _CRON_DIALECTS: Final = ("vixie", "busybox")
 
@@ -130,6 +129,7 @@ def import_crontab(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy.features.migration.sources.cron.files import find_crontabs
     from dkronpy.features.migration.sources.cron.importer import read_crontabs
     from dkronpy.features.migration.sources.cron.matching import CrontabImportScope, match_jobs
+    from dkronpy.features.migration.sources.cron.pam import with_machine
 
     if arguments.record:
         return _print_wrapped_crontab(context, arguments)
@@ -140,9 +140,7 @@ def import_crontab(context: CommandContext, arguments: Namespace) -> ExitCode:
         if arguments.names and len(crontabs) > 1:
             raise ValueError("--name is for one crontab: write `# dkronpy name: NAME` above the lines instead")
         crontabs = [_apply_user_choices(context, crontab, dict(arguments.names)) for crontab in crontabs]
-        if any(crontab.cron == "vixie" for crontab in crontabs) and (names := _list_pam_variables()):
-            context.warn(f"cron also sets {names} from {_ENVIRONMENT_FILE}: put what the jobs need into the crontab")
-        return read_crontabs(crontabs, arguments.prefix)
+        return read_crontabs(map(with_machine, crontabs), arguments.prefix)
 
     origin = CrontabImportScope([display_name(name) for name in arguments.files], dict(arguments.tag), arguments.prefix)
     return _import_with_tags(context, arguments, read, lambda jobs, stored: match_jobs(jobs, stored, origin))
@@ -201,16 +199,6 @@ def _ask_for_dialect(question: str) -> str:
     except OSError:  # the process has no terminal of its own
         return ""
     return ""
-
-
-def _list_pam_variables() -> str:
-    """Return the names of the variables that PAM gives to the jobs of this machine's cron, if any."""
-    try:
-        lines = _ENVIRONMENT_FILE.read_text(encoding="utf-8", errors="replace").splitlines()
-    except OSError:
-        return ""
-    names = [line.removeprefix("export ").partition("=")[0].strip() for line in lines if "=" in line]
-    return ", ".join(name for name in names if name != "PATH" and not name.startswith("#"))
 
 
 def _print_wrapped_crontab(context: CommandContext, arguments: Namespace) -> ExitCode:

@@ -47,6 +47,8 @@ class ChangeKind(StrEnum):
     """The job ran on one machine. Without tags, it runs on every node here."""
     UNWATCHED = "unwatched"
     """The job is imported as a shadow, which starts no runs, but its old scheduler can't be observed for comparison."""
+    OUTDATED = "outdated"
+    """The job stays as an earlier release imported it. `--replace` brings it closer to its source."""
 
 
 class ImportChange(NamedTuple):

@@ -64,10 +64,11 @@ class ImportedJob:
     """The command of a crontab's line, also if it has a problem."""
     streamed_run_count: int = 0
     """The number of executions that aren't in `executions`, but are uploaded separately once the job exists."""
-    former_config: Json | None = None
-    """The `executor_config` that an earlier release wrote for the same source. An existing job keeps it."""
     was_cut_over: bool = False
     """Whether the source shows that a cutover has stopped the job there."""
+    former_fields: tuple[Json, ...] = ()
+    """The fields that differ from `document`, as each earlier release wrote them for the same source. An existing job
+    keeps them, unless the import replaces jobs."""
     counterpart: Counterpart | None = None
     """Identifies the job in its old scheduler, for comparing their runs; None if that scheduler can't be observed."""
 
@@ -108,6 +109,9 @@ SHELL_BUILTIN_PATTERN: Final = re.compile(
     r"|test|time|times|trap|true|type|typeset|ulimit|umask|unalias|unset|until|wait|while"
 )
 """Commands that a shell runs itself, or differently from the program of that name."""
+UNLIMITED: Final = "unlimited"
+_MAX_OPEN_FILES: Final = "1048576"
+"""The default of fs.nr_open, which replaces `unlimited`: Linux doesn't accept that for open files."""
 
 
 def build_shell_config(command: str, env: Mapping[str, str], *, before: Iterable[str] = ()) -> Json:
@@ -121,6 +125,17 @@ def build_argv_config(arguments: Iterable[str], env: Mapping[str, str], *, befor
     if lines := [*before]:
         return build_shell_config(f"exec {command}", env, before=lines)
     return _with_env({"command": command}, env)
+
+
+def format_ulimits(limits: Mapping[str, tuple[str, str]]) -> Json:
+    """Return the option `ulimits` for pairs of a soft and a hard limit. An empty one stays as the node has it."""
+    texts: list[str] = []
+    for name, pair in sorted(limits.items()):
+        soft, hard = (_MAX_OPEN_FILES if (name, value) == ("nofile", UNLIMITED) else value for value in pair)
+        if soft and hard.isdecimal() and (soft == UNLIMITED or int(soft) > int(hard)):
+            soft = hard
+        texts.append(f"{name}={soft}:{hard}")
+    return {"ulimits": ",".join(texts)} if texts else {}
 
 
 def encode_payload(text: str) -> str:

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import errno
+import grp
 import os
 import pwd
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -15,12 +19,18 @@ from dkronpy.util.files.text import FormatError
 
 DEV_NULL: Final = Path(os.devnull)
 _MAX_SYMLINKS: Final = 40
+_PASSWD_PATTERN: Final = re.compile(r"^([^:\n]+):[^:\n]*:(\d+):(\d+):[^:\n]*:([^:\n]*):?(.*)", re.MULTILINE | re.ASCII)
+_GROUP_PATTERN: Final = re.compile(r"^([^:\n]+):[^:\n]*:(\d+):(.*)", re.MULTILINE | re.ASCII)
 
 
 class MachineUser(NamedTuple):
     name: str
     uid: int
     home: str
+    gid: int
+    shell: str
+    groups: Mapping[str, int]
+    """The ids of all the user's groups, by their names."""
 
 
 class SourceMachine(NamedTuple):
@@ -63,31 +73,61 @@ class SourceMachine(NamedTuple):
                 rest = [*target.parts, *rest]
         return DEV_NULL if resolved == self.to_local_path(DEV_NULL) else resolved
 
+    def read_text(self, path: Path | str) -> str:
+        """Return the text of a file on the source machine; empty if it can't be read. Raises FormatError."""
+        try:
+            return read_source_text(self.resolve(self.to_local_path(path)))
+        except OSError:
+            return ""
+        except FormatError as error:
+            raise FormatError(f"{path}: {error}") from error
+
+    def find_user(self, name: str) -> MachineUser | None:
+        """Return a user; None if there is none of this name, or if the copy doesn't say."""
+        if self.is_copy:
+            return next((user for user in self._read_copied_users() if user.name == name), None)
+        try:
+            return _to_local_user(pwd.getpwnam(name))
+        except KeyError:
+            return None
+
     def find_home_owner(self, home: Path) -> MachineUser | None:
         try:
-            if not self.is_copy:
-                entry = pwd.getpwuid(home.stat().st_uid)
-                return MachineUser(entry.pw_name, entry.pw_uid, entry.pw_dir) if Path(entry.pw_dir) == home else None
-            passwd = read_source_text(self.resolve(self.to_local_path("/etc/passwd")))
+            if self.is_copy:
+                original = str(self.to_original_path(home))
+                return next((user for user in self._read_copied_users() if user.home == original), None)
+            entry = pwd.getpwuid(home.stat().st_uid)
         except (KeyError, OSError, FormatError):  # there is no such user, or the copy doesn't say
             return None
-        rows = [line.split(":") for line in passwd.split("\n")]
-        matches = (row for row in rows if row[5:6] == [str(self.to_original_path(home))] and row[2].isdecimal())
-        return next((MachineUser(row[0], int(row[2]), row[5]) for row in matches), None)
+        return _to_local_user(entry) if Path(entry.pw_dir) == home else None
 
-    def read_copied_zone(self) -> str:
-        """Return the time zone of a copy; empty for this machine, and if the copy doesn't say."""
-        if not self.is_copy:
-            return ""
+    def _read_copied_users(self) -> Iterator[MachineUser]:
+        groups = _GROUP_PATTERN.findall(self.read_text("/etc/group"))
+        for name, uid, gid, home, shell in _PASSWD_PATTERN.findall(self.read_text("/etc/passwd")):
+            own = {group: int(id_) for group, id_, members in groups if id_ == gid or name in members.split(",")}
+            yield MachineUser(name, int(uid), home, int(gid), shell, own)
+
+    def read_zone(self) -> str:
+        """Return the machine's time zone; empty if its name is unknown, or if the copy doesn't say."""
         try:
             link = self.resolve(self.to_local_path("/etc")) / "localtime"
-            if link.is_symlink() and load_zone(name := str(link.readlink()).rpartition("zoneinfo/")[2]):
+            name = str(link.readlink()).rpartition("zoneinfo/")[2] if link.is_symlink() else ""
+            if self.is_copy and load_zone(name):  # the copy may lack the link's target
                 return name
             localtime = self.resolve(link)
             timezone = self.resolve(self.to_local_path("/etc/timezone"))
-            return detect_host_zone(None, localtime, timezone) if localtime.is_file() or timezone.is_file() else ""
+            is_known = not self.is_copy or localtime.is_file() or timezone.is_file()
+            return detect_host_zone(None, localtime, timezone) if is_known else ""
         except (OSError, ScheduleError):  # the zone's name is unknown
             return ""
+
+
+def _to_local_user(entry: pwd.struct_passwd) -> MachineUser:
+    groups: dict[str, int] = {}
+    for gid in os.getgrouplist(entry.pw_name, entry.pw_gid):
+        with suppress(KeyError):  # the group has no name
+            groups[grp.getgrgid(gid).gr_name] = gid
+    return MachineUser(entry.pw_name, entry.pw_uid, entry.pw_dir, entry.pw_gid, entry.pw_shell, groups)
 
 
 LOCAL_MACHINE: Final = SourceMachine()

@@ -158,7 +158,7 @@ def _plan_job(
     if job.problem:
         return ImportPlan(job, ImportAction.REFUSED, job.problem)
     if stored is not None:
-        job = dataclasses.replace(job, document={**job.document, **_kept_fields(job, stored)})
+        job = _with_kept_fields(job, stored, replace=replace)
     plan = ImportPlan(job, ImportAction.CREATED)
     new: model.Job | None = None
     with_defaults = {name: job.document.get(name, default) for name, default in _JOB_DEFAULTS.items()}
@@ -252,11 +252,16 @@ def _describe_conflict(job: ImportedJob, stored: Mapping[str, Any], fields: Sequ
     return f"the job with this name here {source} and {differs}: {fix}"
 
 
-def _kept_fields(job: ImportedJob, stored: Mapping[str, Any]) -> Json:
+def _with_kept_fields(job: ImportedJob, stored: Mapping[str, Any], *, replace: bool) -> ImportedJob:
+    """Return the job with the fields that an existing one keeps. What only differs because an earlier release imported
+    it is no conflict."""
     kept = {name: stored[name] for name in job.suggested_fields if name in stored}
-    if job.former_config is not None and job.former_config == stored["executor_config"]:
-        kept["executor_config"] = job.former_config
-    return kept
+    former = next((fields for fields in job.former_fields if not _differences(stored, fields)), {})
+    if not replace and (outdated := _differences(job.document, former)):
+        text = f"an earlier release imported it, and this one writes {' and '.join(outdated)} more exactly"
+        job = job.with_change(ChangeKind.OUTDATED, f"{text}: --replace updates the job")
+        kept |= former
+    return dataclasses.replace(job, document={**job.document, **kept})
 
 
 def _differences(old: Mapping[str, Any], new: Json) -> list[str]:

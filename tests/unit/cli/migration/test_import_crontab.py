@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import io
 import json
 import os
@@ -14,8 +15,8 @@ from typing import Any
 import pytest
 
 from dkronpy.api.jobs.validation import validate_job
-from dkronpy.cli.migration import import_schedulers
 from dkronpy.features.migration.sources.cron import files
+from dkronpy.features.migration.sources.cron.importer import CRON_PATH
 from tests.support.outside.fake_api import FakeServer, Request
 from tests.unit.cli.conftest import Dkron, mentions
 
@@ -115,21 +116,36 @@ def test_another_job_may_have_the_name(
     assert mentions(dkron("import", "crontab", path, "--user", "alice").err, "x: exists…differs in schedule")
 
 
-def test_a_job_that_0_1_imported_is_unchanged(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
-    path = tab(tmp_path / "tab", "x", "y")
-    dkron("import", "crontab", path, "--user", "alice")
-    config = jobs["x"]["executor_config"]
-    config["env"] = config["env"].replace(":/usr/sbin:/sbin:/usr/local/bin:/usr/local/sbin", "")
-    jobs["x"]["metadata"] = {"imported_from": f"{path}, line 7"}
+@pytest.mark.parametrize(
+    ("user", "first_line", "path"),
+    [
+        ("nobody", "cd ~nobody || exit 1", "/usr/bin:/bin"),  # 0.1
+        ("nobody", "cd /", CRON_PATH),
+        ("appsvc", "cd ~appsvc || exit 1", CRON_PATH),
+    ],
+)
+def test_importing_again_mends_a_job_of_an_earlier_release(
+    dkron: Dkron, jobs: dict[str, Any], tmp_path: Path, user: str, first_line: str, path: str
+) -> None:
+    (tmp_path / "etc/cron.d").mkdir(parents=True)
+    (tmp_path / "etc/timezone").write_text("Asia/Tokyo\n")
+    command = ("import", "crontab", tab(tmp_path / "etc/cron.d/a", f"{user} [ -x x ] && x", f"{user} y"))
+    dkron(*command)
+    current = copy.deepcopy(jobs["x"])
+    jobs["x"] |= {"timezone": "", "metadata": {"imported_from": f"{command[2]}, line 7"}}
+    jobs["x"]["executor_config"] |= {"command": f"{first_line}\n[ -x x ] && x", "env": f"PATH={path},SHELL=/bin/sh"}
     jobs["y"]["tags"] = {"node": "db1"}
-    found = json.loads(dkron("import", "crontab", path, "--user", "alice", "--format", "json").out)
-    assert {job["name"]: job["action"] for job in found} == {"x": "unchanged", "y": "kept"}
-    assert mentions(found[-1]["problem"], "differs in tags…--replace")
+    x, y = json.loads(dkron(*command, "--format", "json").out)
+    assert (x["name"], x["action"], y["action"]) == ("x", "unchanged", "kept")
+    assert "outdated" in [change["kind"] for change in x["changes"]]
+    assert mentions(y["problem"], "differs in tags…--replace")
+    assert dkron(*command, "--replace").code == 0
+    assert (jobs["x"], current["timezone"]) == (current, "Asia/Tokyo")
 
 
 def test_a_dry_run_shows_the_commands_and_the_fires_there(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
     told = dkron("import", "crontab", tab(tmp_path / "tab", "root a | b", "root c"), "--dry-run", "--format", "pretty")
-    assert "created   a\n    cd ~root || exit 1\n    a | b\n" in told.out
+    assert mentions(told.out, "created   a\n    cd ~root …\n    a | b\n")
     assert mentions(told.out, "! all jobs:…without tags")
     assert "next fires, in cron: 2026-" in told.out  # the cron here is in Berlin, the server in New York
     assert "T02:30:00-05:00" in told.out
@@ -146,17 +162,6 @@ def test_a_crontab_that_may_name_users(dkron: Dkron, jobs: dict[str, Any], tmp_p
     dkron("import", "crontab", path, "--no-system")
     dkron("import", "crontab", path, "--system", "--prefix", "other-")
     assert [*jobs] == ["elsewhere", "other-a"]
-
-
-def test_variables_that_only_cron_sets(
-    dkron: Dkron, jobs: dict[str, Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    environment = tmp_path / "environment"
-    monkeypatch.setattr(import_schedulers, "_ENVIRONMENT_FILE", environment)
-    path = tab(tmp_path / "tab", "x")
-    assert "cron also sets" not in dkron("import", "crontab", path).err
-    environment.write_text('PATH="/bin"\n# A=1\nexport LANG=C\nhttp_proxy=http://proxy\n')
-    assert mentions(dkron("import", "crontab", path).err, f"sets LANG, http_proxy …{environment}")
 
 
 # ---- Kinds of cron.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -18,6 +18,7 @@ from dkronpy.features.migration.importer.imported_job import ImportedJob, build_
 from dkronpy.features.migration.importer.lines import check_text
 from dkronpy.features.migration.model.migration import Counterpart, CronKind, OldScheduler
 from dkronpy.features.migration.sources.cron import lines as cron_lines
+from dkronpy.features.migration.sources.cron.guards import succeed_on_false_guards
 from dkronpy.features.migration.sources.cron.names import suggest_names
 from dkronpy.features.migration.sources.cron.times import REBOOT_SCHEDULE, cron_fires, parse_times
 
@@ -32,8 +33,13 @@ NO_USER_CHANGE: Final = ImportChange(
     "cron ran it as the crontab's owner in their home; here it runs as the agent's user in /: set --user",
 )
 
-_USER_WITHOUT_HOME: Final = "nobody"
-"""A user whose home often doesn't exist. Debian's cron then starts the job in another directory."""
+_UNKNOWN_PAM_CHANGE: Final = ImportChange(
+    ChangeKind.LEFT_OUT,
+    "the import can't see the crontab's machine, so the job lacks what PAM gave it there (LANG, /etc/environment, "
+    "limits.d): import on that machine, or set env, ulimits and nice",
+)
+_FALLBACK_DIRECTORIES: Final = "2>/dev/null || cd /var/spool/cron 2>/dev/null || cd /"
+"""Without a home, Debian's cron and BusyBox's crond run a command in their own directory, which a node may lack."""
 
 _VARIABLE_NAME_PATTERN: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 _USER_PATTERN: Final = re.compile(r"\w[\w.@\\-]*\$?")
@@ -41,6 +47,14 @@ _ASSIGNMENT_PATTERN: Final = re.compile(r"""\s*["']?[A-Za-z_]\w*["']?\s*=""", re
 _MAIL_VARIABLES: Final = ("MAILTO", "MAILFROM", "CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING", "CRON_CORRECT_MAIL_HEADER")
 _CRON_VARIABLES: Final = frozenset({*_MAIL_VARIABLES, "CRON_TZ", "RANDOM_DELAY", "SHELL", "LOGNAME", "USER"})
 """Variables that configure cron, or that cron sets itself."""
+
+
+class PamSession(NamedTuple):
+    """What PAM gives to a user's jobs: variables, options of the executor, and notes on what has no equivalent."""
+
+    env: dict[str, str]
+    config: dict[str, str]
+    left_out: list[str]
 
 
 class Crontab(NamedTuple):
@@ -59,6 +73,14 @@ class Crontab(NamedTuple):
     """Advice on how to specify the kind of cron. It is only set if `cron` is a guess."""
     names: Mapping[int, str] = {}
     """The names that the user has chosen, by the number of the line."""
+    problems: Mapping[int, str] = {}
+    """Why lines must not be imported, by their number."""
+    timezone: str = ""
+    """The time zone of its machine, if that is known."""
+    pam_session: Callable[[str], PamSession] | None = None
+    """Takes the name of a user. None if the machine is unknown."""
+    needs_home: bool = False
+    """Whether its cron is known to be cronie, which runs no command without its home directory."""
 
 
 def read_crontabs(crontabs: Iterable[Crontab], prefix: str = "") -> list[ImportedJob]:
@@ -115,12 +137,14 @@ def _convert_line(entry: cron_lines.CrontabEntry, crontab: Crontab, prefix: str,
         _check_field_count(" ".join(words))
     if crontab.system and not _USER_PATTERN.fullmatch(user):
         raise ValueError(f"{words[0][:40]!r} is not a user: write one before the command, as in the other lines")
+    if problem := crontab.problems.get(entry.number):
+        raise ValueError(problem)
     if crontab.cron is CronKind.BUSYBOX:
         _apply_busybox_rules(draft, entry, raw_command)
     else:
         _apply_vixie_rules(draft, text, crontab.cron_hint)
-    _set_schedule(draft, entry.env, crontab.cron)
-    _set_command(draft, stdin, user, entry.env, crontab.cron)
+    _set_schedule(draft, entry.env, crontab)
+    _set_command(draft, stdin, user, entry.env, crontab)
     if draft.schedule != REBOOT_SCHEDULE:  # an @reboot line has no times to compare, so it stays with cron
         owner = user or crontab.owner
         draft.counterpart = Counterpart(OldScheduler.CRON, raw_command, crontab.path, owner, draft.schedule)
@@ -177,25 +201,26 @@ def _check_field_count(text: str) -> None:
         raise ValueError(message)
 
 
-def _set_schedule(draft: ImportedJob, env: dict[str, str], cron: CronKind) -> None:
-    timezone = env.get("CRON_TZ", "")
-    if timezone:
+def _set_schedule(draft: ImportedJob, env: dict[str, str], crontab: Crontab) -> None:
+    timezone = env.get("CRON_TZ") or crontab.timezone
+    if env.get("CRON_TZ"):
         try:
             get_zone(timezone)
         except ScheduleError as error:
             raise ValueError(f"CRON_TZ: {error}") from error
-        draft.document["timezone"] = timezone
-        if timezone != local_zone():
+        if timezone != (crontab.timezone or local_zone()):
             text = f"CRON_TZ={timezone} sets the zone in cronie, as here; Debian's cron uses that of its machine"
             draft.add_change(ChangeKind.MEANING, text)
+    if timezone:
+        draft.document["timezone"] = timezone
     elif draft.schedule != REBOOT_SCHEDULE:
-        draft.add_change(ChangeKind.ZONE, "it has no time zone: cron used its machine's, and here it uses the server's")
+        draft.add_change(ChangeKind.ZONE, "the time zone of the crontab's machine is unknown, so it uses the server's")
     if draft.schedule == REBOOT_SCHEDULE:
         draft.document["schedule"] = "@manually"
         note = "@reboot ran when the machine started, which has no equivalent here: it becomes @manually"
         draft.add_change(ChangeKind.NO_TIMES, note)
         return
-    times = parse_times(draft.schedule, cron)
+    times = parse_times(draft.schedule, crontab.cron)
     draft.document["schedule"] = times.schedule
     for text in times.rewritten:
         draft.add_change(ChangeKind.FIELDS, text)
@@ -210,13 +235,43 @@ def _set_schedule(draft: ImportedJob, env: dict[str, str], cron: CronKind) -> No
         note = f"RANDOM_DELAY={delay}: the delay changed when cron started; here it is derived from the job's name"
         draft.add_change(ChangeKind.CHANCE, note)
     if not times.is_random and not int(delay):
-        draft.source_fires = partial(cron_fires, draft.schedule, timezone or local_zone(), cron=cron)
+        draft.source_fires = partial(cron_fires, draft.schedule, timezone or local_zone(), cron=crontab.cron)
 
 
-def _set_command(draft: ImportedJob, stdin: str, user: str, env: dict[str, str], cron: CronKind) -> None:
-    command = draft.command
-    shell = env.get("SHELL", "/bin/sh")
-    variables = {"PATH": CRON_PATH, "SHELL": shell}
+def _set_command(draft: ImportedJob, stdin: str, user: str, env: dict[str, str], crontab: Crontab) -> None:
+    variables = _read_variables(draft, env)
+    options = {"clean_env": "true"}
+    if user:
+        options["su"] = user
+    elif not env.get("HOME"):
+        draft.add_change(*NO_USER_CHANGE)
+    if stdin:
+        options["payload"] = encode_payload(stdin)
+    draft.former_fields = tuple(
+        {"executor_config": config | options, "timezone": env.get("CRON_TZ", "")}
+        for config in _build_former_configs(draft.command, variables, user, env)
+    )
+    if crontab.cron is CronKind.VIXIE:
+        session = _open_pam_session(draft, crontab, user or crontab.owner)
+        variables = _with_pam_variables(draft, variables, session.env, has_own_path="PATH" in env)
+        options |= session.config
+    command = succeed_on_false_guards(draft.command, variables["SHELL"])
+    if command != draft.command:
+        draft.add_change(ChangeKind.FIELDS, "if its test is false, the run does nothing and succeeds: cron was silent")
+    otherwise = "|| exit 1" if crontab.needs_home else _FALLBACK_DIRECTORIES
+    config = _build_config(command, variables, user, otherwise)
+    draft.document |= {"executor": "shell", "executor_config": config | options}
+    draft.document["metadata"] = {"imported_from": draft.location, "imported_command": draft.command[:MAX_TEXT_CHARS]}
+    draft.suggested_fields += RECIPIENT_FIELDS
+    if crontab.cron is CronKind.BUSYBOX:
+        draft.document["metadata"]["imported_cron"] = crontab.cron.value
+    if crontab.cron is CronKind.VIXIE or "MAILTO" in env:
+        _set_recipients(draft, env.get("MAILTO", user or "its owner"))
+
+
+def _read_variables(draft: ImportedJob, env: dict[str, str]) -> dict[str, str]:
+    """Return the variables that a crontab gives to a command. Raises ValueError."""
+    variables = {"PATH": CRON_PATH, "SHELL": env.get("SHELL", "/bin/sh")}
     for name, value in env.items():
         if not _VARIABLE_NAME_PATTERN.fullmatch(name):
             note = f"the variable {name[:40]!r} is left out: a shell can't read such a name"
@@ -226,38 +281,53 @@ def _set_command(draft: ImportedJob, stdin: str, user: str, env: dict[str, str],
             variables[name] = value
         if name in variables or name == "MAILTO":
             check_text(value, f"the variable {name} above it")
-    before: list[str] = []
-    if home := env.get("HOME"):
-        before.append(f"cd {shlex.quote(home)} || exit 1")
-    elif user == _USER_WITHOUT_HOME:
-        before.append("cd /")
-    elif user:
-        before.append(f"cd ~{user} || exit 1" if re.fullmatch(r"[a-z_][a-z0-9_.-]*", user) else 'cd "$HOME" || exit 1')
-    else:
-        draft.add_change(*NO_USER_CHANGE)
+    return variables
+
+
+def _open_pam_session(draft: ImportedJob, crontab: Crontab, user: str) -> PamSession:
+    """Return what PAM gives to a user's job, and note its limits and what is left out."""
+    if crontab.pam_session is None:
+        draft.add_change(*_UNKNOWN_PAM_CHANGE)
+        return PamSession({}, {}, [])
+    session = crontab.pam_session(user)
+    for text in session.left_out:
+        draft.add_change(ChangeKind.LEFT_OUT, text)
+    for option, value in session.config.items():
+        draft.add_change(ChangeKind.FIELDS, f"it has {option} {value}, as PAM's limits say today")
+    return session
+
+
+def _with_pam_variables(
+    draft: ImportedJob, variables: dict[str, str], pam_env: Mapping[str, str], *, has_own_path: bool
+) -> dict[str, str]:
+    """Add the variables of PAM that neither the crontab nor cron itself sets. Raises ValueError."""
+    names = filter(_VARIABLE_NAME_PATTERN.fullmatch, pam_env)
+    added = {name: pam_env[name] for name in names if name not in variables and name not in ("HOME", "LOGNAME", "USER")}
+    if "PATH" in pam_env and not has_own_path:  # it only counts for some crons, such as Ubuntu's
+        added["PATH"] = ":".join(dict.fromkeys(f"{CRON_PATH}:{pam_env['PATH']}".split(":")))
+    for name, value in added.items():
+        check_text(value, f"PAM's variable {name}")
+    if added:
+        draft.add_change(ChangeKind.FIELDS, f"its env has {', '.join(added)}, as PAM's files say today")
+    return variables | added
+
+
+def _build_config(command: str, variables: Mapping[str, str], user: str, otherwise: str) -> Json:
+    """Return the configuration that runs a command by its shell, in its home. `otherwise` follows the `cd`."""
+    shell = variables["SHELL"]
     line = command if shell in ("/bin/sh", "sh") else f"exec {shlex.quote(shell)} -c {shlex.quote(command)}"
-    config = {**build_shell_config(line, variables, before=before), "clean_env": "true"}
-    if user:
-        config["su"] = user
-    if stdin:
-        config["payload"] = encode_payload(stdin)
-    draft.document |= {"executor": "shell", "executor_config": config}
-    draft.former_config = _former_config(config, has_default_path="PATH" not in env)
-    draft.document["metadata"] = {"imported_from": draft.location, "imported_command": command[:MAX_TEXT_CHARS]}
-    draft.suggested_fields += RECIPIENT_FIELDS
-    if cron is CronKind.BUSYBOX:
-        draft.document["metadata"]["imported_cron"] = cron.value
-    if cron is CronKind.VIXIE or "MAILTO" in env:
-        _set_recipients(draft, env.get("MAILTO", user or "its owner"))
+    if variables.get("HOME"):
+        home = shlex.quote(variables["HOME"])
+    else:
+        home = f"~{user}" if re.fullmatch(r"[a-z_][a-z0-9_.-]*", user) else user and '"$HOME"'
+    return build_shell_config(line, variables, before=[f"cd {home} {otherwise}"] if home else [])
 
 
-def _former_config(config: Json, *, has_default_path: bool) -> Json:
-    """Return the executor configuration that release 0.1 wrote for the same line."""
-    command = config["command"]
-    if command.startswith("cd /\n"):
-        command = command.replace("cd /\n", f"cd ~{_USER_WITHOUT_HOME} || exit 1\n", 1)
-    env = config["env"].replace(CRON_PATH, _FORMER_PATH, 1) if has_default_path else config["env"]
-    return {**config, "command": command, "env": env}
+def _build_former_configs(command: str, variables: dict[str, str], user: str, env: dict[str, str]) -> list[Json]:
+    """Return the configurations that release 0.1, and releases 0.2 and 0.3, wrote for the same line."""
+    first = _build_config(command, variables | {"PATH": env.get("PATH", _FORMER_PATH)}, user, "|| exit 1")
+    later = _build_config(command, variables, user, "|| exit 1")
+    return [first, later | {"command": re.sub(r"^cd ~nobody \|\| exit 1", "cd /", later["command"])}]
 
 
 def _set_recipients(draft: ImportedJob, mailto: str) -> None:

@@ -111,6 +111,12 @@ _COMMAND_PATTERN: Final = re.compile(r"(?:[^\\%]|\\.)*\\?", re.DOTALL)
 """Matches a command up to its first unescaped `%`."""
 _QUOTED_PATTERN: Final = re.compile(r"""\\.|'[^']*'|"(?:[^"\\]|\\.)*"|`[^`]*`|(?<!\S)#.*""", re.DOTALL)
 """Matches the parts of a shell command that are escaped, quoted or a comment."""
+SHELL_TOKEN_PATTERN: Final = re.compile(
+    r"""(?P<comment>\#.*)|(?P<redirection>(?:\d|&)?[<>]+[&|]?)|(?P<operator>&&|\|\||[;&|()\n])"""
+    r"""|(?:\\.|'[^']*'|"(?:\$\([^()]*\)|[^"\\]|\\.)*+"|`[^`]*`|\$\((?:[^()]|\([^()]*\))*+\)|[^\s;&|()<>])+""",
+    re.DOTALL,
+)
+"""Matches a word of a shell command, or one of the named groups."""
 
 
 def split_line(line: str, count: int) -> list[str]:

@@ -22,7 +22,7 @@ from dkronpy.features.migration.sources.cron.names import summarize_command
 from dkronpy.util.files.text import STANDARD_INPUT
 
 _LOCATION_PATTERN: Final = re.compile(r"(.+), line \d+", re.DOTALL)
-_CD_LINE_PATTERN: Final = re.compile(r"cd (?:[^\n]* \|\| exit 1|/)\n")
+_CD_LINE_PATTERN: Final = re.compile(r"\Acd .*(?: \|\| exit 1|/)\n")
 """The line that an import puts before a command, to start it in the user's home."""
 
 

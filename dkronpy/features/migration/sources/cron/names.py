@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from dkronpy.core.model.names import replace_invalid_chars
 from dkronpy.features.migration.importer.imported_job import SHELL_BUILTIN_PATTERN, program_name
+from dkronpy.features.migration.sources.cron.lines import SHELL_TOKEN_PATTERN
 
 # ---- Gives the lines of a crontab names that tell them apart.
 
@@ -58,11 +59,6 @@ def summarize_command(command: str) -> CommandSummary:
 
 # ---- Splits a command into the programs that it runs, and strips wrappers such as `sudo`.
 
-_TOKEN_PATTERN: Final = re.compile(
-    r"""(?P<comment>\#.*)|(?P<redirection>(?:\d|&)?[<>]+&?)|(?P<operator>[;&|()\n])"""
-    r"""|(?:\\.|'[^']*'|"(?:[^"\\]|\\.)*"|`[^`]*`|\$\((?:[^()]|\([^()]*\))*\)|[^\s;&|()<>])+""",
-    re.DOTALL,
-)
 _QUOTES_PATTERN: Final = re.compile(r"""'([^']*)'|"((?:[^"\\]|\\.)*)\"""")
 _KEYWORD_PATTERN: Final = re.compile(
     r"[{}!]|if|then|elif|else|fi|while|until|do|done|exec|time|\w+=.*|\$\(.*\)", re.DOTALL
@@ -106,7 +102,7 @@ class _ProgramCall(NamedTuple):
 def _split_calls(command: str, depth: int = 0) -> Iterator[_ProgramCall]:
     call = _ProgramCall([], [])
     redirected = False
-    for token in [*_TOKEN_PATTERN.finditer(command), None]:
+    for token in [*SHELL_TOKEN_PATTERN.finditer(command), None]:
         if token is None or token.lastgroup in ("operator", "comment"):
             yield from _strip_wrappers(call, depth)
             call = _ProgramCall([], [])

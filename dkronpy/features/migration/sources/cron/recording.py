@@ -10,6 +10,7 @@ from dkronpy.core.model.names import UniqueNameGenerator
 from dkronpy.features.migration.importer.imported_job import SHELL_BUILTIN_PATTERN, ImportedJob
 from dkronpy.features.migration.model.migration import CronKind
 from dkronpy.features.migration.sources.cron import lines as cron_lines
+from dkronpy.features.migration.sources.cron.guards import succeed_on_false_guards
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 from dkronpy.features.migration.sources.cron.lines import CrontabEntry
 
@@ -113,7 +114,7 @@ def _as_single_program(text: str, shell: str, cron: CronKind) -> str:
         rest = text[len(command) :]
     if _is_simple(command):
         return text
-    quoted = command.replace("'", r"'\''")
+    quoted = succeed_on_false_guards(command, shell).replace("'", r"'\''")
     return f"{shlex.quote(shell)} -c '{quoted}'{rest}"
 
 

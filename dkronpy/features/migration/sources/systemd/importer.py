@@ -115,7 +115,7 @@ def _set_schedule(draft: imported_job.ImportedJob, timer: SystemdUnit, expand: S
         each.read(lambda text: parse_on_calendar(unit_files.reject_quotes(expand(text)))) for each in expressions
     ]
     entries = [(text, calendar.zone) for calendar in calendars for text in calendar.to_schedules(now)]
-    machine_zone = timer.machine.read_copied_zone()
+    machine_zone = timer.machine.read_zone() if timer.machine.is_copy else ""
     if calendars and not any(calendar.fires(now, 1) for calendar in calendars):
         note = "all times of its OnCalendar have passed, so the job never fires, as in systemd"
         draft.add_change(ChangeKind.PAST, note)

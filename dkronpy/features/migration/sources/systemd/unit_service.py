@@ -106,7 +106,7 @@ def add_service(draft: ImportedJob, service: SystemdUnit) -> None:
     draft.document |= {"executor": "shell", "executor_config": config}
     if any(command.optional for command in first):  # release 0.1 wrote the same in another way
         command = config["command"].replace(" || true\n", " || true || exit\n")
-        draft.former_config = {**config, "command": command}
+        draft.former_fields = ({"executor_config": {**config, "command": command}},)
     report_left_out(draft, service, "Service", _LIMIT_SETTINGS.union(_PROCESS_SETTINGS, _command_settings(service)))
 
 

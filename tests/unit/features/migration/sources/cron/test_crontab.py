@@ -51,9 +51,10 @@ def test_reads_debians_crontab() -> None:
     assert (hourly.name, hourly.location, hourly.schedule) == ("run-parts-cron-hourly", "crontab, line 5", "17 * * * *")
     config = command_of(daily)
     assert config.argv[:2] == ("/bin/sh", "-c")
-    assert config.argv[2] == (
-        "cd ~root || exit 1\ntest -x /usr/sbin/anacron || { cd / && run-parts --report /etc/cron.daily; }"
-    )
+    assert config.argv[2].split("\n") == [
+        "cd ~root 2>/dev/null || cd /var/spool/cron 2>/dev/null || cd /",
+        "test -x /usr/sbin/anacron || { cd / && run-parts --report /etc/cron.daily; }",
+    ]
     assert (config.user, config.clean_env) == ("root", True)
     assert config.env == {
         "PATH": "/usr/local/sbin:/usr/local/bin:/sbin:/bin:/usr/sbin:/usr/bin",
@@ -71,8 +72,7 @@ def test_variables_apply_to_later_lines() -> None:
     first, second = read('A=1\n* * * * * one\nA = "two words"\nMAILTO=""\n* * * * * two\n')
     assert command_of(first).env["A"] == "1"
     assert command_of(second).env["A"] == "two words"
-    assert "left_out" in kinds(first)  # the mail it would send
-    assert "left_out" not in kinds(second)
+    assert ["cron mailed" in str(job.changes) for job in (first, second)] == [True, False]
 
 
 @pytest.mark.parametrize(
@@ -95,9 +95,7 @@ def test_those_who_got_mail_hear_of_failures(
 
 def test_a_value_that_looks_like_two_variables() -> None:
     job = one("OPTIONS=a,B=c\n* * * * * run\n", user="alice")
-    config = command_of(job)
-    assert config.argv[2] == "cd ~alice || exit 1\nrun"
-    assert config.env["OPTIONS"] == "a,B=c"
+    assert command_of(job).env["OPTIONS"] == "a,B=c"
 
 
 def test_percent_signs() -> None:
@@ -138,15 +136,12 @@ def test_what_only_some_crons_do_is_told() -> None:
 def test_programs_are_found_where_any_cron_finds_them() -> None:
     job = one("0 9 * * * a", user="nobody")
     assert command_of(job).env["PATH"] == "/usr/bin:/bin:/usr/sbin:/sbin:/usr/local/bin:/usr/local/sbin"
-    assert command_of(job).argv[2] == "cd /\na"
-    assert job.former_config is not None
-    assert job.former_config["env"].startswith("PATH=/usr/bin:/bin,")
-    assert job.former_config["command"] == "cd ~nobody || exit 1\na"
 
 
 def test_another_shell_and_home() -> None:
-    config = command_of(one("SHELL=/bin/bash\nHOME=/srv/a b\n@daily echo ${X:-'it'}"))
-    assert config.argv[2] == "cd '/srv/a b' || exit 1\nexec /bin/bash -c 'echo ${X:-'\"'\"'it'\"'\"'}'"
+    home, line = command_of(one("SHELL=/bin/bash\nHOME=/srv/a b\n@daily echo ${X:-'it'}")).argv[2].split("\n")
+    assert home.startswith("cd '/srv/a b' ")
+    assert line == "exec /bin/bash -c 'echo ${X:-'\"'\"'it'\"'\"'}'"
 
 
 def test_a_missing_user_is_reported() -> None:

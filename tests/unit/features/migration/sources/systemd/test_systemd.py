@@ -322,8 +322,7 @@ def test_rejects_files_that_are_no_timers(tmp_path: Path) -> None:
 def test_the_command_that_0_1_wrote_is_known(tmp_path: Path) -> None:
     job = ran(tmp_path, "Type=oneshot\nExecStart=-/bin/a\nExecStart=/bin/b")
     assert job.document["executor_config"]["command"] == "/bin/a || true\n/bin/b"
-    assert job.former_config
-    assert job.former_config["command"] == "/bin/a || true || exit\n/bin/b"
+    assert job.former_fields[0]["executor_config"]["command"] == "/bin/a || true || exit\n/bin/b"
 
 
 def test_privileges_before_commands_are_reported(tmp_path: Path) -> None:
