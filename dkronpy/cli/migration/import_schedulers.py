@@ -109,6 +109,7 @@ def _add_crontab_command(group: CommandParser) -> CommandParser:
         type=_parse_line_name,
         default=[],
     )
+    add_flag(crontab, "--keep-mail", "mail the output of each run that has any, as cron does")
     add_flag(crontab, "--record", "import nothing, but print the crontab with each command wrapped in `dkron record`")
     return crontab
 
@@ -140,7 +141,8 @@ def import_crontab(context: CommandContext, arguments: Namespace) -> ExitCode:
         if arguments.names and len(crontabs) > 1:
             raise ValueError("--name is for one crontab: write `# dkronpy name: NAME` above the lines instead")
         crontabs = [_apply_user_choices(context, crontab, dict(arguments.names)) for crontab in crontabs]
-        return read_crontabs(map(with_machine, crontabs), arguments.prefix)
+        crontabs = [with_machine(crontab)._replace(keep_mail=arguments.keep_mail) for crontab in crontabs]
+        return read_crontabs(crontabs, arguments.prefix)
 
     origin = CrontabImportScope([display_name(name) for name in arguments.files], dict(arguments.tag), arguments.prefix)
     return _import_with_tags(context, arguments, read, lambda jobs, stored: match_jobs(jobs, stored, origin))

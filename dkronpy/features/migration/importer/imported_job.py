@@ -109,14 +109,12 @@ SHELL_BUILTIN_PATTERN: Final = re.compile(
     r"|test|time|times|trap|true|type|typeset|ulimit|umask|unalias|unset|until|wait|while"
 )
 """Commands that a shell runs itself, or differently from the program of that name."""
-UNLIMITED: Final = "unlimited"
-_MAX_OPEN_FILES: Final = "1048576"
-"""The default of fs.nr_open, which replaces `unlimited`: Linux doesn't accept that for open files."""
+_MAX_ULIMIT: Final = 10**18
 
 
 def build_shell_config(command: str, env: Mapping[str, str], *, before: Iterable[str] = ()) -> Json:
     """Return the configuration for a command line of /bin/sh that follows the lines `before`."""
-    return _with_env({"command": "\n".join([*before, command]), "shell": "true"}, env)
+    return with_env({"command": "\n".join([*before, command]), "shell": "true"}, env)
 
 
 def build_argv_config(arguments: Iterable[str], env: Mapping[str, str], *, before: Iterable[str] = ()) -> Json:
@@ -124,17 +122,16 @@ def build_argv_config(arguments: Iterable[str], env: Mapping[str, str], *, befor
     command = shlex.join(arguments)
     if lines := [*before]:
         return build_shell_config(f"exec {command}", env, before=lines)
-    return _with_env({"command": command}, env)
+    return with_env({"command": command}, env)
 
 
-def format_ulimits(limits: Mapping[str, tuple[str, str]]) -> Json:
-    """Return the option `ulimits` for pairs of a soft and a hard limit. An empty one stays as the node has it."""
+def format_ulimits(limits: Mapping[str, tuple[int | None, int | None]]) -> Json:
+    """Return the option `ulimits` for pairs of a soft and a hard limit. None keeps the one that the node has."""
     texts: list[str] = []
-    for name, pair in sorted(limits.items()):
-        soft, hard = (_MAX_OPEN_FILES if (name, value) == ("nofile", UNLIMITED) else value for value in pair)
-        if soft and hard.isdecimal() and (soft == UNLIMITED or int(soft) > int(hard)):
-            soft = hard
-        texts.append(f"{name}={soft}:{hard}")
+    for name, (soft, hard) in sorted(limits.items()):
+        pair = (soft if soft is None or hard is None else min(soft, hard), hard)
+        words = ("" if limit is None else "unlimited" if limit >= _MAX_ULIMIT else str(limit) for limit in pair)
+        texts.append(f"{name}={':'.join(words)}")
     return {"ulimits": ",".join(texts)} if texts else {}
 
 
@@ -154,7 +151,7 @@ def program_name(command: str) -> str:
     return "job"
 
 
-def _with_env(config: Json, env: Mapping[str, str]) -> Json:
+def with_env(config: Json, env: Mapping[str, str]) -> Json:
     return {**config, "env": _format_env(tuple(env.items()))} if env else config
 
 

@@ -29,7 +29,7 @@ class ShadowAssigner:
             self.cut_over_jobs = {job["name"] for job in client.jobs({"counterpart": "true", "shadow": "false"})}
 
     def assign(self, job: ImportedJob) -> ImportedJob:
-        """Return the job as it is to be written. Only a shadow that is to be compared keeps its counterpart."""
+        """Return the job as it is to be written. It keeps its counterpart if it is compared or was cut over."""
         if job.problem:
             return job
         document = {**job.document, **self._shadow_fields(job)}
@@ -39,7 +39,7 @@ class ShadowAssigner:
             fix = f"dkron cut-over {name} or dkron give-back {name}" if self._shadow else f"dkron job enable {name}"
             text = f"an earlier cutover has stopped it at the source, so nothing runs it: use {fix}"
             job = job.with_change(ChangeKind.MEANING, text)
-        if self._shadow and document.get("shadow"):
+        if self._shadow and (document.get("shadow") or job.name in self.cut_over_jobs):
             if job.counterpart is None:
                 text = "the cluster can't watch what the old scheduler does"
                 job = job.with_change(ChangeKind.UNWATCHED, f"{text}: compare it with `dkron execution list` yourself")

@@ -11,7 +11,7 @@ from aiohttp.test_utils import TestClient
 
 from tests.integration.api.conftest import create, problem
 from tests.support.agents.signed_in import Person, SignedIn
-from tests.support.mentions import Mentions
+from tests.support.mentions import Mentions, each_mentions
 
 ROUTE = "/v1/crontab/preview"
 CRONTAB = """\
@@ -44,7 +44,7 @@ async def test_lines_become_jobs_or_say_why_not(api: TestClient) -> None:
     assert (config["su"], base64.b64decode(config["payload"])) == ("shop", b"yes\n")
     assert config["command"].endswith("/opt/backup.sh $(date +%F)")
     assert "STAGE=live" in config["env"]
-    assert [note[:23] for note in backup["notes"]] == ["cron mailed all output ", "there is no mail server"]
+    assert each_mentions(backup["notes"], "PAM … LANG", "cron mailed all output", "there is no mail server")
     assert (warm_up["job"]["schedule"], warm_up["job"]["timezone"], warm_up["fires"]) == ("@manually", "Asia/Tokyo", [])
     assert any("@reboot" in note for note in warm_up["notes"])
     assert (never["number"], never["text"], never["job"]) == (7, "61 * * * * /opt/never", None)

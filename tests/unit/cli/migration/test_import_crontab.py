@@ -164,6 +164,17 @@ def test_a_crontab_that_may_name_users(dkron: Dkron, jobs: dict[str, Any], tmp_p
     assert [*jobs] == ["elsewhere", "other-a"]
 
 
+def test_jobs_can_keep_crons_mail(dkron: Dkron, server: FakeServer, jobs: dict[str, Any], tmp_path: Path) -> None:
+    server.on("POST", "/v1/notifications/preview", {"recipients": []})
+    (tmp_path / "tab").write_text('@daily a\nMAILTO=ops@example.com\n@daily b\n@daily -n c\nMAILTO=""\n@daily d\n')
+    command = ("import", "crontab", str(tmp_path / "tab"), "--user", "alice", "--format", "pretty")
+    assert "--keep-mail" in dkron(*command).out
+    assert dkron(*command, "--keep-mail", "--replace").code == 0
+    assert dkron(*command, "--replace").code == 0
+    assert [name for name, job in jobs.items() if (job["notify"] or {}).get("output")] == ["a", "b"]
+    assert (jobs["b"]["notify"]["to"], jobs["b"]["owner_email"]) == (["owner"], "ops@example.com")
+
+
 # ---- Kinds of cron.
 
 DUMP = "cd /srv && dump > $(date +%F).sql"

@@ -16,7 +16,8 @@ from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.imported_job import ImportedJob, build_shell_config, encode_payload
 from dkronpy.features.migration.importer.lines import check_text
-from dkronpy.features.migration.model.migration import Counterpart, CronKind, OldScheduler
+from dkronpy.features.migration.model.definitions import fingerprint
+from dkronpy.features.migration.model.migration import Counterpart, CronKind, Fingerprint, OldScheduler
 from dkronpy.features.migration.sources.cron import lines as cron_lines
 from dkronpy.features.migration.sources.cron.guards import succeed_on_false_guards
 from dkronpy.features.migration.sources.cron.names import suggest_names
@@ -38,6 +39,7 @@ _UNKNOWN_PAM_CHANGE: Final = ImportChange(
     "the import can't see the crontab's machine, so the job lacks what PAM gave it there (LANG, /etc/environment, "
     "limits.d): import on that machine, or set env, ulimits and nice",
 )
+_KEEP_MAIL_HINT: Final = "To have the output mailed, import with --keep-mail, or set notify.output"
 _FALLBACK_DIRECTORIES: Final = "2>/dev/null || cd /var/spool/cron 2>/dev/null || cd /"
 """Without a home, Debian's cron and BusyBox's crond run a command in their own directory, which a node may lack."""
 
@@ -81,6 +83,8 @@ class Crontab(NamedTuple):
     """Takes the name of a user. None if the machine is unknown."""
     needs_home: bool = False
     """Whether its cron is known to be cronie, which runs no command without its home directory."""
+    keep_mail: bool = False
+    """Whether the jobs mail their output, as cron does."""
 
 
 def read_crontabs(crontabs: Iterable[Crontab], prefix: str = "") -> list[ImportedJob]:
@@ -145,9 +149,20 @@ def _convert_line(entry: cron_lines.CrontabEntry, crontab: Crontab, prefix: str,
         _apply_vixie_rules(draft, text, crontab.cron_hint)
     _set_schedule(draft, entry.env, crontab)
     _set_command(draft, stdin, user, entry.env, crontab)
+    draft.suggested_fields += RECIPIENT_FIELDS
+    if crontab.cron is CronKind.VIXIE or "MAILTO" in entry.env:
+        keep_mail = crontab.keep_mail and text == raw_command  # -n limits the mail to failures
+        _set_recipients(draft, entry.env.get("MAILTO", user or "its owner"), keep_mail=keep_mail)
     if draft.schedule != REBOOT_SCHEDULE:  # an @reboot line has no times to compare, so it stays with cron
         owner = user or crontab.owner
-        draft.counterpart = Counterpart(OldScheduler.CRON, raw_command, crontab.path, owner, draft.schedule)
+        draft.counterpart = Counterpart(
+            OldScheduler.CRON, raw_command, crontab.path, owner, draft.schedule, definition=fingerprint_entry(entry)
+        )
+
+
+def fingerprint_entry(entry: cron_lines.CrontabEntry) -> Fingerprint:
+    """Return the fingerprint of a line. Its user and command are left out, because they identify the line."""
+    return fingerprint({"schedule": cron_lines.split_line(entry.line, 0)[0], "variables": entry.env})
 
 
 def _apply_vixie_rules(draft: ImportedJob, text: str, cron_hint: str) -> None:
@@ -262,11 +277,8 @@ def _set_command(draft: ImportedJob, stdin: str, user: str, env: dict[str, str],
     config = _build_config(command, variables, user, otherwise)
     draft.document |= {"executor": "shell", "executor_config": config | options}
     draft.document["metadata"] = {"imported_from": draft.location, "imported_command": draft.command[:MAX_TEXT_CHARS]}
-    draft.suggested_fields += RECIPIENT_FIELDS
     if crontab.cron is CronKind.BUSYBOX:
         draft.document["metadata"]["imported_cron"] = crontab.cron.value
-    if crontab.cron is CronKind.VIXIE or "MAILTO" in env:
-        _set_recipients(draft, env.get("MAILTO", user or "its owner"))
 
 
 def _read_variables(draft: ImportedJob, env: dict[str, str]) -> dict[str, str]:
@@ -330,16 +342,24 @@ def _build_former_configs(command: str, variables: dict[str, str], user: str, en
     return [first, later | {"command": re.sub(r"^cd ~nobody \|\| exit 1", "cd /", later["command"])}]
 
 
-def _set_recipients(draft: ImportedJob, mailto: str) -> None:
-    """Make the job notify the recipients of cron's mail when it fails."""
+def _set_recipients(draft: ImportedJob, mailto: str, *, keep_mail: bool) -> None:
+    """Make the job notify the recipients of cron's mail when it fails, and with `keep_mail` send them its output."""
     fields = fields_from_mailto(mailto)
     draft.document |= fields
-    if address := fields.get("owner_email"):
-        text = f"cron mailed all output to {address}; here they get a mail when the job fails and when it works again"
-        draft.add_change(ChangeKind.MEANING, text)
-    elif fields:
+    address = fields.get("owner_email")
+    if fields and not address:
         note = "MAILTO is empty, so nobody is notified if the job fails: change notify if that matters"
         draft.add_change(ChangeKind.MEANING, note)
+    elif keep_mail:
+        draft.document["notify"] = {**fields.get("notify", {}), "output": True}
+        draft.suggested_fields = tuple(name for name in draft.suggested_fields if name not in {"notify", *fields})
+        if not address:
+            text = f"cron mailed the output to {mailto} on its machine; here it goes to the job's mail channels, if any"
+            draft.add_change(ChangeKind.MEANING, f"{text}: add one, or set MAILTO to an address")
+    elif address:
+        text = f"cron mailed all output to {address}; here they get a mail when the job fails and when it works again"
+        draft.add_change(ChangeKind.MEANING, f"{text}. {_KEEP_MAIL_HINT}")
     else:
         text = f"cron mailed the output to {mailto} on its machine; here it is stored"
-        draft.add_change(ChangeKind.LEFT_OUT, f"{text}, and the default channels are notified if the job fails")
+        note = f"{text}, and the default channels are notified if the job fails"
+        draft.add_change(ChangeKind.LEFT_OUT, f"{note}. {_KEEP_MAIL_HINT}")

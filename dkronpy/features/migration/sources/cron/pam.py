@@ -13,7 +13,8 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from dkronpy.features.migration.importer.imported_job import UNLIMITED, format_ulimits
+from dkronpy.core.options.process_limits import UNLIMITED
+from dkronpy.features.migration.importer.imported_job import format_ulimits
 from dkronpy.features.migration.importer.machines import LOCAL_MACHINE, MachineUser, SourceMachine
 from dkronpy.features.migration.sources.cron.files import SPOOL_DIRS, SYSTEM_CRONTAB_PATHS
 from dkronpy.features.migration.sources.cron.importer import Crontab, PamSession
@@ -172,7 +173,7 @@ def _apply_pam_limits(rules: list[list[str]], user: MachineUser, session: PamSes
     """A user's limit beats that of a group, which beats the default. Otherwise the last line wins, and so does the last
     priority. With `exempts_root`, as on Debian, root only has the limits that name it."""
     ranks: dict[tuple[str, str], int] = {}
-    limits: dict[str, dict[str, str]] = {}
+    limits: dict[str, dict[str, int]] = {}
     config: dict[str, str] = {}
     for domain, *words in rules:
         rank = _rank_domain(domain, user)
@@ -186,12 +187,12 @@ def _apply_pam_limits(rules: list[list[str]], user: MachineUser, session: PamSes
             config["nice"] = str(_clamp_nice(int(number[0])))
         elif item == "chroot" or (item, text) == ("nonewprivs", "1"):
             session.left_out.append(f"{item} in the limits of PAM is not imported")
-        elif item in _LIMIT_UNITS and (value := _convert_limit(item, text, number)):
+        elif item in _LIMIT_UNITS and (value := _convert_limit(item, text, number)) is not None:
             for side in _LIMIT_SIDES.get(kind, ()):
                 if rank <= ranks.get((item, side), rank):
                     ranks[item, side] = rank
                     limits.setdefault(item, {})[side] = value
-    pairs = {item: (sides.get("soft", ""), sides.get("hard", "")) for item, sides in limits.items()}
+    pairs = {item: (sides.get("soft"), sides.get("hard")) for item, sides in limits.items()}
     session.config.update(config | format_ulimits(pairs))
 
 
@@ -210,13 +211,13 @@ def _rank_domain(domain: str, user: MachineUser) -> int | None:
     return {user.name: _USER_RANK, "*": _DEFAULT_RANK}.get(domain)
 
 
-def _convert_limit(item: str, text: str, number: re.Match[str] | None) -> str:
-    """Return a limit in the unit of setrlimit(2); empty if PAM ignores it."""
+def _convert_limit(item: str, text: str, number: re.Match[str] | None) -> int | None:
+    """Return a limit in the unit of setrlimit(2); None if PAM ignores it."""
     if item == "nice":
-        return str(20 - _clamp_nice(int(number[0]))) if number else ""
+        return 20 - _clamp_nice(int(number[0])) if number else None
     if text in ("-", "-1", "unlimited", "infinity"):
         return UNLIMITED
-    return str(abs(int(number[0])) * _LIMIT_UNITS[item]) if number else ""
+    return abs(int(number[0])) * _LIMIT_UNITS[item] if number else None
 
 
 def _clamp_nice(value: int) -> int:

@@ -8,22 +8,23 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from dkronpy.core.model.names import UniqueNameGenerator
-from dkronpy.core.schedule import local_zone
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
 from dkronpy.features.migration.importer import imported_job
 from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.model.definitions import fingerprint
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.systemd import unit_files
 from dkronpy.features.migration.sources.systemd.oncalendar import OnCalendar, parse_on_calendar
 from dkronpy.features.migration.sources.systemd.unit_commands import SpecifierExpander
 from dkronpy.features.migration.sources.systemd.unit_files import SystemdUnit, UnitError, UnitSetting
 from dkronpy.features.migration.sources.systemd.unit_paths import SYSTEM_UNIT_DIRS, UnitSearchPath, find_search_path
-from dkronpy.features.migration.sources.systemd.unit_service import add_service, report_left_out
+from dkronpy.features.migration.sources.systemd.unit_service import add_service, read_locale, report_left_out
 
 _TIMING_SETTINGS: Final = (*unit_files.TRIGGER_SETTINGS, "AccuracySec", "RandomizedDelaySec", "Persistent", "Unit")
 """The settings that are needed to recognise a timer's runs in a copy of the journal."""
@@ -67,24 +68,34 @@ def _convert_timer(
     if not timer.sections.get("Timer"):
         raise UnitError(f"{timer.path} has no settings in a section [Timer]: write that line above them")
     expand = SpecifierExpander(timer)
-    _set_schedule(draft, timer, expand, now)
+    is_machine_known = len(search_path.folders) > 1  # a directory that stands alone may be from anywhere
+    former_zone = _set_schedule(draft, timer, expand, now, timer.machine.read_zone() if is_machine_known else "")
     service = _load_service(timer, search_path, expand)
-    add_service(draft, service)
+    former_configs = add_service(draft, service, read_locale(timer.machine) if is_machine_known else {})
+    draft.former_fields = tuple({"executor_config": config, "timezone": former_zone} for config in former_configs)
     draft.document["concurrency"] = "forbid"
     if description := _description(timer) or _description(service):
         draft.document["displayname"] = description
     draft.document["metadata"] = {"imported_from": str(timer.path)}
     report_left_out(draft, timer, "Timer", _SUPPORTED_SETTINGS)
-    draft.counterpart = _build_counterpart(timer, search_path.folders[0], expand)
+    draft.counterpart = _build_counterpart(timer, service, search_path.folders[0], expand)
 
 
-def _build_counterpart(timer: SystemdUnit, folder: Path, expand: SpecifierExpander) -> Counterpart | None:
+def _build_counterpart(
+    timer: SystemdUnit, service: SystemdUnit, folder: Path, expand: SpecifierExpander
+) -> Counterpart | None:
     """Return the reference by which the cluster finds the timer later; None for a user timer whose owner is unknown."""
     if timer.owner is None and folder.match("systemd/user"):
         return None
     settings = (f"{key}={each.read(expand)}" for key in _TIMING_SETTINGS for each in timer.all("Timer", key))
     user = timer.owner.name if timer.owner else ""
-    return Counterpart(OldScheduler.SYSTEMD, timer.name, user=user, schedule="; ".join(settings))
+    sections = {
+        f"[{name}]": {key: [each.text for each in values] for key, values in unit.sections.get(name, {}).items()}
+        for name, unit in (("Timer", timer), ("Service", service))
+    }
+    return Counterpart(
+        OldScheduler.SYSTEMD, timer.name, user=user, schedule="; ".join(settings), definition=fingerprint(sections)
+    )
 
 
 def _description(unit: SystemdUnit) -> str:
@@ -105,7 +116,10 @@ def _load_service(timer: SystemdUnit, search_path: UnitSearchPath, expand: Speci
     raise UnitError(f"{timer.path}: can't find {name}, which the timer starts: {fix} into the same directory")
 
 
-def _set_schedule(draft: imported_job.ImportedJob, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs) -> None:
+def _set_schedule(
+    draft: imported_job.ImportedJob, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs, machine_zone: str
+) -> str:
+    """Set the job's schedules. Return the time zone that the timer itself gives the job, which may be empty."""
     settings = {key: values for key in unit_files.TRIGGER_SETTINGS if (values := timer.all("Timer", key))}
     draft.schedule = "; ".join(f"{each.key}={each.text}" for values in settings.values() for each in values)
     if not settings and not any(_is_true(timer, key) for key in _EVENT_SETTINGS):
@@ -114,14 +128,17 @@ def _set_schedule(draft: imported_job.ImportedJob, timer: SystemdUnit, expand: S
     calendars = [
         each.read(lambda text: parse_on_calendar(unit_files.reject_quotes(expand(text)))) for each in expressions
     ]
-    entries = [(text, calendar.zone) for calendar in calendars for text in calendar.to_schedules(now)]
-    machine_zone = timer.machine.read_zone() if timer.machine.is_copy else ""
+    entries = [
+        (text, calendar.zone)
+        for calendar in calendars
+        for text in replace(calendar, zone=calendar.zone or machine_zone).to_schedules(now)
+    ]
+    needs_zone = not all(calendar.zone for calendar in calendars)
     if calendars and not any(calendar.fires(now, 1) for calendar in calendars):
         note = "all times of its OnCalendar have passed, so the job never fires, as in systemd"
         draft.add_change(ChangeKind.PAST, note)
-    elif not all(calendar.zone for calendar in calendars):
-        zone_text = f"its machine's ({machine_zone})" if machine_zone else "its machine's"
-        text = f"it has no time zone: systemd used {zone_text}, and this server uses its own ({local_zone()})"
+    elif needs_zone and not machine_zone:
+        text = "the time zone of the timer's machine is unknown, so it uses the server's"
         draft.add_change(ChangeKind.ZONE, text)
     repeats = [each for key in unit_files.INTERVAL_SETTINGS for each in settings.get(key, ())]
     entries += [(_convert_interval(draft, each), "") for each in repeats]
@@ -136,11 +153,15 @@ def _set_schedule(draft: imported_job.ImportedJob, timer: SystemdUnit, expand: S
     else:
         text, zone = entries[0] if entries else ("@manually", "")
         draft.document |= {"schedule": text, "timezone": zone}
+    own_zone = draft.document.get("timezone", "")
+    if needs_zone and not own_zone:
+        draft.document["timezone"] = machine_zone
     delayed = _set_spread(draft, timer)
     if calendars and _is_true(timer, "Persistent"):
         draft.document["catchup"] = {"window": imported_job.UNLIMITED_CATCHUP_WINDOW, "policy": "latest"}
     if not repeats and not delayed:
         draft.source_fires = _source_fires(calendars, machine_zone)
+    return own_zone
 
 
 def _source_fires(calendars: Sequence[OnCalendar], zone: str) -> imported_job.SourceFires:

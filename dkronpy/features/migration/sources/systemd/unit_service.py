@@ -9,12 +9,18 @@ from typing import Any, Final
 
 from dkronpy.core.values.units import format_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.imported_job import ImportedJob, build_argv_config, build_shell_config
-from dkronpy.features.migration.importer.lines import read_source_text
+from dkronpy.features.migration.importer.dump import Json
+from dkronpy.features.migration.importer.imported_job import (
+    ImportedJob,
+    build_argv_config,
+    build_shell_config,
+    with_env,
+)
+from dkronpy.features.migration.importer.machines import SourceMachine
 from dkronpy.features.migration.sources.systemd import unit_commands, unit_files
 from dkronpy.features.migration.sources.systemd.unit_commands import SpecifierExpander, UnitCommand
 from dkronpy.features.migration.sources.systemd.unit_files import SystemdUnit, UnitError
-from dkronpy.util.files.text import FormatError
+from dkronpy.features.migration.sources.systemd.unit_limits import list_limit_settings, read_process_limits
 
 # ---- Reads the files of systemd's `EnvironmentFile=` with a shell, if systemd and a shell read them alike.
 
@@ -24,6 +30,7 @@ _PORTABLE_LINE_PATTERN: Final = re.compile(
 """A comment, or a line that means the same to systemd and to a shell."""
 _SEMICOLON_COMMENT_PATTERN: Final = re.compile(r"^[ \t]*;", re.MULTILINE)
 """The start of a comment that a shell doesn't know."""
+_LOCALE_PATTERN: Final = re.compile(r"""^(LANG|LANGUAGE|LC_(?!ALL)[A-Z]+)=["']?([\w.:@-]+)""", re.MULTILINE | re.ASCII)
 
 
 def _load_file_command(path: str, text: str, *, optional: bool) -> str:
@@ -35,14 +42,10 @@ def _load_file_command(path: str, text: str, *, optional: bool) -> str:
     return f"[ ! -r {quoted_path} ] || {line}" if optional else line
 
 
-def _read_file(service: SystemdUnit, path: str) -> str:
-    """Return the text of a file on the service's machine; empty if it can't be read here. Raises UnitError."""
-    try:
-        return read_source_text(service.machine.resolve(service.machine.to_local_path(path)))
-    except OSError:
-        return ""
-    except FormatError as error:
-        raise UnitError(f"{path}: {error}") from error
+def read_locale(machine: SourceMachine) -> dict[str, str]:
+    """Return the variables with the language, which systemd gives to all services. Raises FormatError."""
+    text = machine.read_text("/etc/locale.conf") or machine.read_text("/etc/default/locale")
+    return dict(_LOCALE_PATTERN.findall(text))
 
 
 def parse_environment_file(text: str, path: Path) -> dict[str, str]:
@@ -69,8 +72,9 @@ _DESCRIPTIVE_SETTINGS: Final = frozenset({"Description", "Documentation", "Sourc
 """Settings that are purely descriptive, so that dropping them isn't reported."""
 
 
-def add_service(draft: ImportedJob, service: SystemdUnit) -> None:
-    """Add what the service runs, and report the settings that have no equivalent. Raises UnitError."""
+def add_service(draft: ImportedJob, service: SystemdUnit, locale: dict[str, str]) -> list[Json]:
+    """Add what the service runs, and report the settings that have no equivalent. Return the configurations that
+    earlier releases wrote instead. Raises ValueError."""
     expand = SpecifierExpander(service)
     before: list[str] = []
     if folder := service.last("Service", "WorkingDirectory").read(lambda text: unit_files.reject_quotes(expand(text))):
@@ -103,11 +107,11 @@ def add_service(draft: ImportedJob, service: SystemdUnit) -> None:
         draft.add_change(ChangeKind.LEFT_OUT, f"{text}, so it runs as {account} instead of root" if account else text)
     config["clean_env"] = "true"
     _set_limits(draft, service, config)
-    draft.document |= {"executor": "shell", "executor_config": config}
-    if any(command.optional for command in first):  # release 0.1 wrote the same in another way
-        command = config["command"].replace(" || true\n", " || true || exit\n")
-        draft.former_fields = ({"executor_config": {**config, "command": command}},)
-    report_left_out(draft, service, "Service", _LIMIT_SETTINGS.union(_PROCESS_SETTINGS, _command_settings(service)))
+    complete = with_env(config, locale | env) | read_process_limits(draft, service)
+    draft.document |= {"executor": "shell", "executor_config": complete}
+    known = _LIMIT_SETTINGS.union(_PROCESS_SETTINGS, list_limit_settings(service), _command_settings(service))
+    report_left_out(draft, service, "Service", known)
+    return [config, config | {"command": config["command"].replace(" || true\n", " || true || exit\n")}]
 
 
 def _read_account(draft: ImportedJob, service: SystemdUnit, expand: SpecifierExpander) -> str:
@@ -150,7 +154,7 @@ def _read_environment_files(draft: ImportedJob, service: SystemdUnit) -> tuple[l
         label = f"EnvironmentFile={name}"
         path = name.removeprefix("-")  # which makes the file optional
         if path.startswith("/") and not re.search(r"[*?\[]", path):
-            text = _read_file(service, path)
+            text = service.machine.read_text(path)
             lines.append(_load_file_command(path, text, optional=name != path))
             known |= parse_environment_file(text, service.machine.to_local_path(path))
             note = f"{label}: each run reads it on its node with a shell, as the job's user"

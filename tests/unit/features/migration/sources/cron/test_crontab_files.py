@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import ANY
 
 import pytest
 
@@ -118,7 +119,7 @@ def test_scripts_are_no_crontabs(tmp_path: Path) -> None:
 )
 def test_a_job_knows_where_cron_has_it(file: str, given: CrontabOptions, line: str, place: str, user: str) -> None:
     job, reboot = read_crontabs([build_crontab(file, f"{line}\n@reboot anna a\n", given, pytest.fail)])
-    assert job.counterpart == Counterpart(OldScheduler.CRON, "a %b", place, user, "0 1 * * *")
+    assert job.counterpart == Counterpart(OldScheduler.CRON, "a %b", place, user, "0 1 * * *", definition=ANY)
     assert reboot.counterpart is None
 
 

@@ -62,7 +62,7 @@ def test_the_crontab_and_cron_override_the_variables_of_pam(tmp_path: Path) -> N
         "E": "/srv/app/$x",
         "F": "1 2",  # the second pam_env reads pam_env.conf again
     }
-    assert notes(job) == Mentions("A, LANG…PAM")
+    assert notes(job) == Mentions("A, LANG … PAM")
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_the_crontab_and_cron_override_the_variables_of_pam(tmp_path: Path) -> N
         ("app", "app - nofile 64\n* soft nofile 32\n@batch hard nofile 99", "nofile=64:64", None),
         ("app", "@app soft cpu 2\n@:950 hard cpu 3\nother - cpu 1\n* hard core 1", "core=:1024,cpu=120:180", None),
         ("app", "800:999 soft nproc 50\n901: soft nproc 1\n@900: hard nproc 40\n:901 - as 1", "nproc=40:40", None),
-        ("app", "app - nofile unlimited\napp SOFT stack -1", "nofile=1048576:1048576,stack=unlimited:", None),
+        ("app", "app - nofile unlimited\napp SOFT stack -1", "nofile=unlimited:unlimited,stack=unlimited:", None),
         ("app", "app - priority 5 # low\n* - priority 30\napp - nice -5", "nice=25:25", "19"),
         ("app", "app - nofile many\napp nofile 5\napp both core 0\napp - maxlogins 1", None, None),
         ("app", "* - nofile 64\napp - priority 5\n@batch -", None, None),
@@ -113,8 +113,8 @@ def test_the_time_zone_is_the_machines(tmp_path: Path) -> None:
 def test_what_the_import_cannot_know_is_named(tmp_path: Path) -> None:
     job = imported(tmp_path, {})
     assert "timezone" not in job.document
-    assert notes(job) == Mentions("time zone…unknown…PAM…LANG")
-    assert notes(imported(tmp_path, DEBIAN, "@daily other run\n")) == Mentions("no user other…PAM")
+    assert notes(job) == Mentions("time zone … unknown … PAM … LANG")
+    assert notes(imported(tmp_path, DEBIAN, "@daily other run\n")) == Mentions("no user other … PAM")
 
 
 def test_standard_input_is_from_this_machine_if_it_is_installed_here(

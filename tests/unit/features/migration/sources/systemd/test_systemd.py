@@ -128,6 +128,42 @@ ETC, RUN, LIB = "etc/systemd/system", "run/systemd/system", "usr/lib/systemd/sys
 NIGHT, DAWN = "[Timer]\nOnCalendar=02:00 UTC\n", "[Timer]\nOnCalendar=05:00 UTC\n"
 
 
+def test_the_priority_and_limits_of_a_service(tmp_path: Path) -> None:
+    limits = "LimitNOFILE=1024:4096\nLimitAS=2G\nLimitCORE=infinity\nLimitCPU=2min\nLimitNICE=-5\nLimitRTTIME=1s\n"
+    job = ran(tmp_path, f"ExecStart=/bin/a\nUser=a\nNice=10\nCPUQuota=150%\nTasksMax=64\n{limits}")
+    config = job.document["executor_config"]
+    assert (config["nice"], config["cpu_limit"], config["max_processes"]) == ("10", "1.5", "64")
+    assert config["ulimits"].split(",") == [
+        *("as=2147483648:2147483648", "core=unlimited:unlimited", "cpu=120:120"),
+        *("nice=25:25", "nofile=1024:4096", "rttime=1000000:1000000"),
+    ]
+    assert "left_out" not in kinds(job)
+
+
+@pytest.mark.parametrize("setting", ["Nice=40", "TasksMax=10%", "CPUQuota=half", "LimitAS=much", "LimitSPEED=1"])
+def test_a_limit_without_an_equivalent_is_named(tmp_path: Path, setting: str) -> None:
+    job = ran(tmp_path, f"ExecStart=/bin/a\n{setting}\n")
+    assert job.document["executor_config"].keys() == {"command", "clean_env", "kill_grace"}
+    assert [change.text for change in job.changes if change.kind == "left_out"] == [Mentions(setting)]
+
+
+def test_a_timer_has_the_zone_and_language_of_its_machine(tmp_path: Path) -> None:
+    files = {
+        "etc/timezone": "Asia/Tokyo",
+        "etc/default/locale": 'LANG="ja_JP.UTF-8"\nA=1\n',
+        f"{ETC}/a.service": SERVICE,
+    }
+    write(tmp_path, files | {f"{ETC}/a.timer": "[Timer]\nOnCalendar=02:00\nOnCalendar=2027-01-01 09:00\n"})
+    (job,) = read_timers([tmp_path / ETC / "a.timer"], "", NOW)
+    assert (job.document["timezone"], command_of(job).env) == ("Asia/Tokyo", {"LANG": "ja_JP.UTF-8"})
+    assert job.document["schedules"][1]["schedule"] == "@at 2027-01-01T00:00:00Z"
+    assert job.former_fields[0] == {
+        "executor_config": {"command": "/bin/true", "clean_env": "true", "kill_grace": "1m30s"},
+        "timezone": "",
+    }
+    assert "zone" in kinds(one(tmp_path, "[Timer]\nOnCalendar=02:00\n"))
+
+
 def test_an_empty_time_resets_all_times(tmp_path: Path) -> None:
     (tmp_path / "backup.timer.d").mkdir()
     (tmp_path / "backup.timer.d" / "override.conf").write_text("[Timer]\nOnBootSec=\nOnCalendar=*-*-* 05:00:00 UTC\n")
@@ -322,7 +358,7 @@ def test_rejects_files_that_are_no_timers(tmp_path: Path) -> None:
 def test_the_command_that_0_1_wrote_is_known(tmp_path: Path) -> None:
     job = ran(tmp_path, "Type=oneshot\nExecStart=-/bin/a\nExecStart=/bin/b")
     assert job.document["executor_config"]["command"] == "/bin/a || true\n/bin/b"
-    assert job.former_fields[0]["executor_config"]["command"] == "/bin/a || true || exit\n/bin/b"
+    assert job.former_fields[-1]["executor_config"]["command"] == "/bin/a || true || exit\n/bin/b"
 
 
 def test_privileges_before_commands_are_reported(tmp_path: Path) -> None:

@@ -6,6 +6,7 @@ import json
 import os
 import pwd
 from pathlib import Path
+from unittest.mock import ANY
 
 import pytest
 
@@ -140,5 +141,5 @@ def test_the_import_names_the_counterpart(tmp_path: Path, monkeypatch: pytest.Mo
     (job,) = read_timers([tmp_path / folder / "job@daily.timer"], "", MIDNIGHT)
     schedule = "OnCalendar=daily; AccuracySec=1h; Unit=work@daily.service"
     user = {"etc/systemd/system": "", ".config/systemd/user": "web"}.get(folder)
-    expected = Counterpart(OldScheduler.SYSTEMD, "job@daily.timer", user=user or "", schedule=schedule)
+    expected = Counterpart(OldScheduler.SYSTEMD, "job@daily.timer", user=user or "", schedule=schedule, definition=ANY)
     assert (job.problem, job.counterpart) == ("", None if user is None else expected)
