@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from aio_pika.abc import AbstractConnection, AbstractExchange
 
 _MAX_QUEUE_NAME_BYTES: Final = 255
-_URL_SEPARATOR_PATTERN: Final = re.compile(r"\s*,\s*(?=amqps?://)")
+_URL_SEPARATOR_PATTERN: Final = re.compile(r"(?<!\s)\s*+,\s*+(?=amqps?://)")
 _DEFAULT_EXCHANGE: Final = "amq.default"
 """RabbitMQ's tools use this name for the exchange whose real name is empty."""
 

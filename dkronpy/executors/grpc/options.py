@@ -16,7 +16,7 @@ from dkronpy.plugins.options import Duration
 
 URL_PATTERN: Final = re.compile(r"([^/]+)/(.+)[/.]([^/.]+)")
 """The groups are the server, the service and the method."""
-_HEADER_PATTERN: Final = re.compile(r"\s*([0-9A-Za-z_.-]+)\s*:\s*([\x20-\x7e]*?)\s*")
+_HEADER_PATTERN: Final = re.compile(r"([0-9A-Za-z_.-]+)\s*+:\s*+([\x20-\x7e]*)")
 
 
 class GrpcOptions(TlsOptions, frozen=True, kw_only=True):
@@ -55,7 +55,7 @@ def parse_metadata(headers: Iterable[str]) -> tuple[tuple[str, str | bytes], ...
 
 
 def _parse_header(line: str) -> tuple[str, str | bytes]:
-    header = _HEADER_PATTERN.fullmatch(line)
+    header = _HEADER_PATTERN.fullmatch(line.strip())
     if header is None:
         raise ValueError(f'headers: {line[:80]!r} is not metadata: write "name: value", in ASCII')
     name = header[1].lower()

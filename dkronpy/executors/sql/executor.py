@@ -119,7 +119,7 @@ ROW_FORMATTERS: Final = {"table": TableRowFormatter, "csv": CsvRowFormatter, "js
 
 _ROW_COUNT_NAME: Final = "rows"
 """In a condition, this name stands for the number of rows."""
-_CONDITION_PATTERN: Final = re.compile(r"\s*([^=<>!]+?)\s*([=<>!]+)\s*(.+?)\s*", re.DOTALL)
+_CONDITION_PATTERN: Final = re.compile(r"([^=<>!]++)([=<>!]++)\s*+(.+)", re.DOTALL)
 _OPERATORS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "=": operator.eq,
     "==": operator.eq,
@@ -156,10 +156,10 @@ class FailCondition(NamedTuple):
 
 def parse_condition(condition: str) -> FailCondition:
     """Read `COLUMN OPERATOR VALUE`. Raises ValueError."""
-    match = _CONDITION_PATTERN.fullmatch(condition)
+    match = _CONDITION_PATTERN.fullmatch(condition.strip())
     if match is None or match[2] not in _OPERATORS or (match[3].lower() == "null" and match[2][0] in "<>"):
         raise ValueError(f"fail_if: {condition[:80]!r} is not a condition: write one such as rows > 0 or total < 100")
-    column, sign, value = match.groups()
+    column, sign, value = map(str.strip, match.groups())
     if value.lower() == "null":
         return FailCondition(column, sign, None)
     if value[0] == value[-1] and value[0] in "'\"" and len(value) > 1:

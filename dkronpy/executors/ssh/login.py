@@ -17,7 +17,7 @@ SSH_FAILURE_EXIT_CODE: Final = 255
 _LOGIN_TIMEOUT_SECONDS: Final = 30
 _KEEPALIVE_INTERVAL_SECONDS: Final = 15
 _SYSTEM_KNOWN_HOSTS_PATH: Final = "/etc/ssh/ssh_known_hosts"
-_PUBLIC_KEY_PATTERN: Final = re.compile(r"\S+ AAAA\S+")
+_PUBLIC_KEY_PATTERN: Final = re.compile(r"(?<!\S)\S++ AAAA\S+")
 _WRONG_PASSPHRASE_PATTERN: Final = re.compile(r"Incorrect passphrase|Unable to decrypt|Invalid PEM private key")
 """PEM has no checksum, so a wrong passphrase may also look like a damaged key."""
 
