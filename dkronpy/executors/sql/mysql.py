@@ -68,6 +68,7 @@ class _MysqlTransaction(SqlTransaction):
         self._ended = False
         """Whether the server has sent its whole response, or an error."""
         self._nothing_to_undo = True
+        """Whether the statement has not begun, or the server has refused or undone all of it."""
         self._read_only = False
         self._statement = ""
         self._returned_rows = 0
@@ -132,7 +133,10 @@ class _MysqlTransaction(SqlTransaction):
         return ChangeCount(self._changed_rows)
 
     async def count_rows(self, reported: int | None) -> int | None:
-        return max(self._returned_rows, self._changed_rows)
+        if not self._limited:
+            return reported
+        # MySQL also reports SELECT … INTO as a change.
+        return self._returned_rows if self._read_only else max(self._returned_rows, self._changed_rows)
 
     async def _fetch_batches(self) -> AsyncIterator[Sequence[Row]]:
         while batch := await self._read(self._fetch_batch()):
@@ -152,6 +156,7 @@ class _MysqlTransaction(SqlTransaction):
             # MySQL takes an interrupted SLEEP() for a success, and would go on with the next statement.
             if not self._ended and not is_mariadb and len(split_statements(self._statement)) > 1:
                 await self._kill("CONNECTION")
+                _forget_rows(self._connection)
                 return "MySQL was stopped amid several statements, and does not say whether it had committed any"
             if not self._ended:
                 await self._kill("QUERY")

@@ -37,6 +37,7 @@ class SqlTransaction(ABC):
     _no_rollback_reason = ""
     """Why changes may remain in the database after a failure, or ""."""
     _limited = False
+    """Whether `fail_if` limits the number of rows."""
 
     async def prepare_for_limit(self, statement: str) -> None:
         """Prepare for a statement whose number of rows has a limit. From now on, raise Failed instead of making changes
@@ -47,8 +48,8 @@ class SqlTransaction(ABC):
     async def execute(self, statement: str) -> RowResult | ChangeCount: ...
 
     async def count_rows(self, reported: int | None) -> int | None:
-        """Return how many rows the statement has returned or changed, whichever is more, or None if that is unknown.
-        `reported` is the number in the result of `execute`."""
+        """Return the number of rows for `fail_if`, or None if it is unknown. `reported` is the number in the result of
+        `execute`. For a limit, the rows that the statement has changed count instead if they are more."""
         return reported
 
     @abstractmethod

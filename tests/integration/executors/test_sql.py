@@ -16,7 +16,7 @@ from dkronpy.executors import Context, Failed
 from dkronpy.executors.sql.executor import Sql, SqlOptions
 from dkronpy.storage.history.mysql.history import connect_options
 from tests.support.servers import shared
-from tests.support.storage.databases import MariaDb, MySql, Postgres, fresh
+from tests.support.storage.databases import MariaDb, MySql, PgBouncer, Postgres, fresh
 
 DATABASES = ("sqlite", "postgresql", "mariadb", "mysql")
 MYSQL = ("mariadb", "mysql")
@@ -191,6 +191,7 @@ async def test_what_a_limit_can_not_guard_changes_nothing(url, capsysbinary, bef
         (POSTGRESQL + MYSQL, (), "SELECT id FROM person WHERE id > 3 FOR UPDATE"),
         (POSTGRESQL, (), "DO $$ BEGIN CREATE TEMP TABLE copy AS SELECT * FROM person; END $$"),
         (MYSQL, ("CREATE PROCEDURE late() SELECT id FROM person WHERE id > 3",), "CALL late()"),
+        (MYSQL, ("CREATE PROCEDURE total() SELECT count(*) INTO @total FROM person",), "CALL total()"),
         (MYSQL, ("CREATE TABLE old (id INT) ENGINE = MyISAM",), "DELETE FROM person WHERE id IN (SELECT id FROM old)"),
     ),
     indirect=["url"],
@@ -201,6 +202,16 @@ async def test_no_rows_pass_a_limit(url, capsysbinary, caplog, before, statement
     await run(url, statement, fail_if="rows > 0")
     assert len(await people(url, capsysbinary)) == 3
     assert caplog.messages == []
+
+
+@pytest.mark.parametrize("url", POSTGRESQL, indirect=True)
+@pytest.mark.needs("pgbouncer")
+async def test_a_limit_behind_a_pooler_ignores_the_changes_of_earlier_clients(url, tmp_path):
+    table = f"{url.rpartition('=')[2]}.person"
+    with PgBouncer(tmp_path, shared(Postgres), pool=1) as pooler:
+        pooled = pooler.dsn("").partition("?")[0]
+        for _ in range(3):
+            await run(pooled, f"DO $$ BEGIN UPDATE {table} SET name = 'Eva'; END $$", fail_if="rows != 3")
 
 
 @pytest.mark.parametrize("url", [*SQLITE, *POSTGRESQL, "mariadb"], indirect=True)

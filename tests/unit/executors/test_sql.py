@@ -23,6 +23,7 @@ COLUMNS = ["id", "name", "ok", "data", "price"]
     [
         ("n > 5", 6, True),
         ("n > 5", 5, False),
+        (" n \n>  5 ", 6, True),
         ("n>=5", Decimal("5.0"), True),
         ("n = 5", "5", True),
         ("n <> 5", 5.0, False),
