@@ -201,7 +201,8 @@ class MongoHistory(ServerHistory[Database]):
             case errors.PyMongoError() if code in _DISK_FULL_CODES:
                 return HistoryFullError(f"{message}; free some space on its disk")
             case errors.PyMongoError() if code in _ACCESS_DENIED_CODES:
-                return HistoryError(f"can't open the history in MongoDB: {str(error)[:500]}")
+                reason = str(error).partition(", full error:")[0]  # the rest repeats it as a dictionary
+                return HistoryError(f"can't open the history in MongoDB: {reason[:500]}")
             case errors.PyMongoError():
                 return HistoryError(message)
             case _:

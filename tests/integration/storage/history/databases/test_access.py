@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import asyncmy
 import asyncpg
 import pytest
+from pymongo import AsyncMongoClient
 
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.history.mongodb.history import MongoHistory
@@ -194,6 +195,20 @@ async def test_a_file_that_mongodb_can_not_use(tmp_path: Path) -> None:
     with pytest.raises(HistoryError, match=f"tlsCAFile {tmp_path}/ca.pem") as refusal:
         await history.open()
     assert not isinstance(refusal.value, HistoryUnavailableError)
+
+
+async def test_mongodb_checks_the_password() -> None:
+    url = shared(MongoDb).dsn(fresh())
+    async with AsyncMongoClient[dict[str, Any]](url) as admin:
+        await admin.get_default_database().command("createUser", "dkron", pwd="one", roles=["readWrite"])
+    url = url.replace("//", "//dkron@")
+    with pytest.raises(HistoryError, match=r"Authentication failed\.$") as refusal:
+        await MongoHistory(url, password=lambda: "two").open()
+    assert not isinstance(refusal.value, HistoryUnavailableError)
+    history = MongoHistory(url, password=lambda: "one")
+    await history.open()
+    assert await history.count(ExecutionQuery()) == 0
+    await history.close()
 
 
 async def test_mongodb_gets_a_new_client_when_the_password_changes(tmp_path: Path) -> None:
