@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Annotated, Any, Final, cast
 
 from aiohttp import BodyPartReader, web
@@ -16,7 +17,7 @@ from dkronpy.api.base.describe import array_of, schema_ref
 from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import TextFlag
-from dkronpy.api.base.requests import decode, read_body
+from dkronpy.api.base.requests import BULK_THREAD, decode_bulk, read_body
 from dkronpy.api.base.responses import HttpError, encode, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs import validation
@@ -143,12 +144,14 @@ class RestoreRoutes(ContextResource, tag="jobs"):
         upload: What `GET /v1/jobs` returned. It can also be a file in the field `file` of a form
             (`multipart/form-data`).
         200: A JSON string that contains a JSON list: `["success create NAME", "fail create NAME: REASON", ...]`."""
-        items = decode(upload)
+        items = await decode_bulk(upload, levels=4)  # Dkron stores values of any size, even within `metadata`.
         if not isinstance(items, list):
             raise invalid("", "a backup is a JSON list of jobs")
         # These clients don't read the response, so only an error tells them that a job is missing or was changed.
         strict = is_client_before_0_3(request)
-        backup = JobBackup(cast("list[object]", items), self._mirror, self._cluster.members, strict=strict)
+        members = [*self._cluster.members()]
+        check = partial(JobBackup, cast("list[object]", items), self._mirror, lambda: members, strict=strict)
+        backup = await BULK_THREAD.run(check)
         if atomic or strict or not backup.jobs:
             backup.require_all()
         await backup.store(self._catalog.jobs, by=author_of(request), since={})

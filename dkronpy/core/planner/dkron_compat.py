@@ -37,7 +37,7 @@ def amend_dkron_job(document: _Json, *, stored: bool = False) -> tuple[_Json, No
 
     `stored` says that the job comes from Dkron's store or a backup, so nobody can correct it first. Then it is also
     made to fit this server's limits, and a job that could never run in Dkron does not run here either."""
-    job = {**document}
+    job: _Json = {field: {**value} if isinstance(value, dict) else value for field, value in document.items()}
     notes = Notes()
     if isinstance(config := job.get("executor_config"), dict):
         job["executor_config"] = amend_executor_config(str(job.get("executor")), config, notes)
@@ -69,8 +69,8 @@ def _get_object(job: _Json, field: str) -> _Json:
 
 
 def _amend(job: _Json, field: str, key: str, amendment: Amendment, notes: Notes) -> None:
-    """Replace an entry of one of the job's objects, in a copy of it."""
-    job[field] = {**job[field], key: amendment.text}
+    """Replace an entry of one of the job's objects."""
+    job[field][key] = amendment.text
     if amendment.text is None:
         del job[field][key]
     notes.append((f"{field}.{key[:80]}", amendment.message))
@@ -206,7 +206,7 @@ def _fit_to_limits(job: _Json, notes: Notes) -> None:
             job[field] = text[:MAX_TEXT_CHARS]
             notes.append((field, f"is cut after {MAX_TEXT_CHARS} characters"))
     for field, longest in (("metadata", MAX_VALUE_CHARS), ("tags", MAX_TEXT_CHARS)):
-        for number, (key, value) in enumerate(_get_object(job, field).items()):
+        for number, (key, value) in enumerate(list(_get_object(job, field).items())):
             if number >= MAX_MAP_ENTRIES or not 0 < len(key) <= MAX_TEXT_CHARS or len(str(value)) > longest:
                 effect = ""
                 if field == "tags":  # without the tag, the job would run on more nodes
@@ -214,6 +214,6 @@ def _fit_to_limits(job: _Json, notes: Notes) -> None:
                     effect = ", and the job is disabled"
                 _amend(job, field, key, Amendment(None, f"can't be stored here, so it is left out{effect}"), notes)
     unreadable = dict(options_as_text(job)[1])
-    for option, value in _get_object(job, "executor_config").items():
+    for option, value in list(_get_object(job, "executor_config").items()):
         if isinstance(value, str) and (problem := unreadable.get(f"executor_config.{option}")):
             _amend(job, "executor_config", option, Amendment(None, f"is ignored: {problem}"), notes)

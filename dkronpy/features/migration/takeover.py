@@ -143,7 +143,7 @@ class DkronTakeover(Writer):
     async def _import_data(self, data: DkronData, *, catch_up: bool) -> None:
         """Write the jobs and executions. With `catch_up`, the fires since Dkron stopped are still due."""
         jobs = await asyncio.to_thread(convert_dump, data.dump, now=self._now())
-        backup = JobBackup((job.document for job in jobs if not job.problem), self._mirror)
+        backup = await asyncio.to_thread(JobBackup, (job.document for job in jobs if not job.problem), self._mirror)
         since = _unfired_since(data, jobs) if catch_up else {}
         try:
             await backup.store(self._host.catalog.jobs, by=EDIT_AUTHOR, since=since)

@@ -22,7 +22,7 @@ from dkronpy.util.net.hosts import join_host_port
 
 # ---- The templates of web hooks: text with `{{field}}`, or `{{field|filter}}`.
 
-_PLACEHOLDER_PATTERN: Final = re.compile(r"\{\{(.*?)\}\}")
+_PLACEHOLDER_PATTERN: Final = re.compile(r"\{\{(.{0,100}?)\}\}")  # Without a limit, each `{{` would read to the end.
 
 
 class TemplateError(ValueError):
