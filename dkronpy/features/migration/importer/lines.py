@@ -26,7 +26,7 @@ def decode_source_text(data: bytes) -> str:
     """Decode a file, with uniform line ends and invalid bytes as surrogates. Raises FormatError if it is binary."""
     if data.startswith(_WIDE_ENCODING_BOMS):
         return decode_text(data)
-    text = re.sub("\r+\n", "\n", data.decode(errors="surrogateescape"))
+    text = re.sub("(?<!\r)\r+\n", "\n", data.decode(errors="surrogateescape"))
     if "\n" not in text.rstrip():
         text = text.replace("\r", "\n")
     if "\0" in text:

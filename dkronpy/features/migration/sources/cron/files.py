@@ -7,8 +7,8 @@ import pwd
 import re
 import shutil
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cache
 from itertools import islice
@@ -25,9 +25,66 @@ from dkronpy.features.migration.sources.cron.names import INTERPRETER_PATTERN
 from dkronpy.features.migration.sources.cron.times import REBOOT_SCHEDULE, parse_times
 from dkronpy.util.files.text import STANDARD_INPUT
 
+_MAX_SAMPLED_LINES: Final = 1000
+
+# ---- Recognises the files that live beside crontabs, and look like them.
+
+
+class _OtherFile(NamedTuple):
+    """A kind of file, with patterns for its path and for the start of its lines."""
+
+    description: str
+    advice: str
+    path: str
+    line: str = "(?!)"
+
+
+_SCRIPT: Final = _OtherFile(
+    "a script",
+    "use the crontab that runs it",
+    r"/(?:cron\.(?:hourly|daily|weekly|monthly)|etc/periodic/\w+)(?:/[^/]*)?$",
+)
+_FCRONTAB: Final = _OtherFile(
+    "a table of fcron",
+    "write its lines with five time fields, and without options",
+    r"/fcrontab[^/]*$|/spool/fcron/",
+    r"![a-z]|&\S*+\s+[\d*]|%[a-z]|@(?:[a-z]\S*+)?\s+(?:\d++[mwdhs])++\d*\s|@\s+\d",
+)
+_OTHER_FILES: Final = (
+    _SCRIPT,
+    _FCRONTAB,
+    _OtherFile(
+        "a table of anacron",
+        "create its jobs with a schedule such as @daily, and with catchup",
+        r"/anacrontab[^/]*$|/spool/anacron/",
+        r"(?:\d+|@\w+)\s+\d+\s+[A-Za-z]\S*\s+\S",
+    ),
+    _OtherFile(
+        "a table of incron",
+        "leave its lines with incron, which starts them when files change",
+        r"/incrontab[^/]*$|/incron(?:\.d)?/[^/]*$",
+        r"/\S*\s+IN_",
+    ),
+    _OtherFile("a list of users", "leave it out", r"/(?:at|cron|fcron|incron)\.(?:allow|deny)$"),
+)
+
+
+def describe_other_file(text: str, path: str = "") -> str:
+    """Say what a file is instead of a crontab, and what to do; empty if it may be one. `path` is absolute."""
+    entries = [*islice(cron_lines.parse_entries(text), _MAX_SAMPLED_LINES)]
+    others = [entry.line for entry in entries if not _has_time(entry)]
+    is_mostly_other = 2 * len(others) > len(entries)
+    for kind in _OTHER_FILES:
+        # fcron also has plain lines of a crontab, but its options change their meaning.
+        lines = others if kind is _FCRONTAB or len(others) == len(entries) else []
+        is_script = kind is _SCRIPT and text.startswith("#!") and (is_mostly_other or not entries)
+        if is_script or re.search(kind.path, path) or any(re.match(kind.line, line) for line in lines):
+            return f"is {kind.description}, not a crontab: {kind.advice}"
+    return ""
+
+
 # ---- Decides by a crontab's content whether its lines have a column with users.
 
-_MAX_SAMPLED_LINES: Final = 1000
 _USER_PATTERN: Final = re.compile(r"[a-z_][a-z0-9_.-]*\$?(?:[:/].*)?")
 _COMMAND_START_PATTERN: Final = re.compile(r"""[/~$.(\[{"'!]|-n\s|\w+=""")
 """Matches the start of a command that is more than a program's name, such as a path or an assignment."""
@@ -35,6 +92,9 @@ _SHELL_KEYWORD_PATTERN: Final = re.compile(r"(?:if|for|while|case|test|cd|\[+)\s
 """Matches shell keywords that begin a command, and are unlikely to be a program's argument."""
 _ARGUMENT_START_PATTERN: Final = re.compile(r"[|&;<>)%]|-(?!n\s)")
 """Matches operators and options, with which no command can begin."""
+_OPERATOR_PATTERN: Final = re.compile(r"[|&;]|2>|>>|>\s*/dev/null")
+"""Matches what only follows a program. `> FILE` is a command of its own, which empties the file."""
+_SCRIPT_NAME_PATTERN: Final = re.compile(r"\.(?:sh|bash|php|pl|py|rb)$")
 
 _LAUNCHER_PATTERN: Final = re.compile(
     rf"{INTERPRETER_PATTERN.pattern}|(?:ba|da|z)?sh|chronic|env|exec|flock|ionice|nice|nohup|sudo|timeout"
@@ -86,11 +146,6 @@ class _IsUser(Enum):
     NO = auto()
 
 
-def is_script(text: str) -> bool:
-    """Whether a text is a script. A crontab can begin with `#!`, too."""
-    return text.startswith("#!") and not any(map(_has_time, cron_lines.parse_entries(text)))
-
-
 def has_user_column(text: str, machine: MachineProbes = _LOCAL_PROBES) -> bool:
     """Whether the lines name users before their commands. Raises ValueError if that is unclear."""
     votes: defaultdict[_IsUser, list[tuple[int, str, str]]] = defaultdict(list)
@@ -117,6 +172,26 @@ def has_user_column(text: str, machine: MachineProbes = _LOCAL_PROBES) -> bool:
         return False
     number, user, command = unsure[0]
     raise ValueError(f"line {number} may run {command[:60]!r} as the user {user}, or the program {user!r}")
+
+
+def find_misread_lines(crontab: Crontab, machine: MachineProbes) -> dict[int, str]:
+    """Return a problem for each line that clearly has a user where its command should be, or the reverse."""
+    problems: dict[int, str] = {}
+    for entry in cron_lines.parse_entries(crontab.text, crontab.cron):
+        words = cron_lines.split_line(entry.line, 1)[1:]
+        if len(words) < 2 or INVALID_CHAR_PATTERN.search(words[0]):
+            continue
+        word, rest = words
+        path = entry.env.get("PATH", CRON_PATH)
+        is_account = word == "root" or machine.is_account(word)
+        if crontab.system and not is_account:
+            if machine.is_program(word, path) or _SCRIPT_NAME_PATTERN.search(word) or _OPERATOR_PATTERN.match(rest):
+                fix = "write a user before it, or say that the lines name none (--no-system)"
+                problems[entry.number] = f"{word[:40]!r} is a program, not a user: {fix}"
+        elif not crontab.system and is_account and _guess_is_user(word, rest, path, machine) is _IsUser.YES:
+            fix = "remove it, say that the lines name users (--system), or write the program's path"
+            problems[entry.number] = f"{word[:40]!r} is a user, not a program: {fix}"
+    return problems
 
 
 def _has_time(entry: cron_lines.CrontabEntry) -> bool:
@@ -159,9 +234,10 @@ SPOOL_DIRS: Final = (_SPOOL_ROOT, _SPOOL_ROOT / "crontabs", _SPOOL_ROOT / "tabs"
 """Where cron keeps the crontabs of users, each under the user's name."""
 _ROOT: Final = Path("/")
 _DEBIAN_VERSION_FILE: Final = Path("/etc/debian_version")
-_SCRIPT_DIR_PATTERN: Final = re.compile(r"cron\.(?:hourly|daily|weekly|monthly)")
 _BACKUP_FILE_PATTERN: Final = re.compile(r"#.*|.*(?:~|\.rpmsave|\.rpmorig|\.rpmnew|\.dpkg-\w+)", re.DOTALL)
 """Copies that editors and package managers leave. No cron reads them."""
+_COPY_PATTERN: Final = re.compile(r"tmp\.\w{6}|.*\.(?:bak|backup|old|orig|save|swp|ucf-\w+)", re.DOTALL)
+"""Further copies. cronie reads them in /etc/cron.d, but they are no user's crontab."""
 _DEBIAN_NAME_PATTERN: Final = re.compile(r"[A-Za-z0-9_-]+")
 """The names in /etc/cron.d that Debian's cron reads."""
 
@@ -179,24 +255,27 @@ class CrontabOptions(NamedTuple):
 
 
 def find_crontabs(
-    names: Iterable[str], options: CrontabOptions, read: Callable[[str], str], warn: Warn
+    names: Sequence[str], options: CrontabOptions, read: Callable[[str], str], warn: Warn
 ) -> Iterator[Crontab]:
     """Yield the crontabs with these names, and those in directories. `-` is standard input. `read` returns a file's
     text. Raises ValueError if a file is no crontab, or if it is unclear who runs its commands."""
-    for name in names:
-        for file in _list_files(name, warn):
-            text = read(file)
-            if is_script(text):
-                raise ValueError(f"{file} is a script, not a crontab: import the crontab that runs it")
-            yield build_crontab(file, text, options, warn)
+    for file in (file for name in names for file in _list_files(name)):
+        if _is_read_by_cron(Path(file), warn, is_chosen=[*names] == [file]):
+            yield build_crontab(file, read(file), options, warn)
 
 
 def build_crontab(file: str, text: str, options: CrontabOptions, warn: Warn) -> Crontab:
     """Return a crontab with its owner. If no option says whether its lines name users, decide by its place or content.
-    Raises ValueError if it is unclear."""
+    Raises ValueError if it is unclear, or if the file is no crontab."""
     path = Path(os.path.abspath(file))
-    crontab = _with_users(STANDARD_INPUT if file == "-" else file, path, text, options, warn)
-    crontab = _with_cron(crontab, path, options)
+    name = STANDARD_INPUT if file == "-" else file
+    if other := describe_other_file(text, "" if file == "-" else str(path)):
+        raise ValueError(f"{name} {other}")
+    crontab = _with_cron(_with_users(name, path, text, options, warn), path, options)
+    # Here, git may be a program, and on the crontab's own machine a user.
+    is_foreign = crontab.system and not {path, path.parent}.intersection(SYSTEM_CRONTAB_PATHS)
+    machine = replace(_LOCAL_PROBES, is_program=UNKNOWN_MACHINE.is_program) if is_foreign else _LOCAL_PROBES
+    crontab = crontab._replace(problems=find_misread_lines(crontab, machine))
     if path.parent in SPOOL_DIRS:
         return crontab._replace(owner=path.name)
     return crontab._replace(path="" if file == "-" else str(path), owner=current_user_name())
@@ -250,20 +329,27 @@ def _with_users(name: str, path: Path, text: str, options: CrontabOptions, warn:
     return Crontab(name, text, system and not options.user, options.user)
 
 
-def _list_files(name: str, warn: Warn) -> Iterator[str]:
-    """Yield the name, or the files in the directory of that name, without the files that cron doesn't read."""
+def _list_files(name: str) -> list[str]:
+    """Return the name, or the files in the directory of that name."""
     path = Path(name)
     if name == "-" or not path.is_dir():
-        files = [path]
-    elif _SCRIPT_DIR_PATTERN.fullmatch(path.absolute().name):
+        return [name]
+    if re.search(_SCRIPT.path, os.path.abspath(name)):
         raise ValueError(f"{name} has scripts, not crontabs: import /etc/crontab, which runs them")
-    else:
-        files = sorted(file for file in path.iterdir() if file.is_file() and not file.name.startswith("."))
-    for file in files:
-        has_unusual_name = file.absolute().parent.name == "cron.d" and not _DEBIAN_NAME_PATTERN.fullmatch(file.name)
-        if has_unusual_name and is_ignored_by_cron(file.name, debian=_DEBIAN_VERSION_FILE.exists()):
-            warn(f"{file} is left out, because cron doesn't read files with such names: rename it to import it")
-            continue
-        if has_unusual_name:
+    return sorted(str(file) for file in path.iterdir() if file.is_file() and not file.name.startswith("."))
+
+
+def _is_read_by_cron(file: Path, warn: Warn, *, is_chosen: bool) -> bool:
+    """Judge a file by its name, and warn if it is left out. If the user has named this file alone (`is_chosen`), it may
+    be a copy, unless it is in one of cron's directories."""
+    folder = file.absolute().parent
+    if folder.name == "cron.d":
+        is_ignored = is_ignored_by_cron(file.name, debian=_DEBIAN_VERSION_FILE.exists())
+        if not is_ignored and not _DEBIAN_NAME_PATTERN.fullmatch(file.name):
             warn(f"{file}: Debian's cron doesn't read it, because its name has a dot; cronie does")
-        yield str(file) if path.is_dir() else name
+    else:
+        is_copy = any(pattern.fullmatch(file.name) for pattern in (_BACKUP_FILE_PATTERN, _COPY_PATTERN))
+        is_ignored = is_copy and (folder in SPOOL_DIRS or not is_chosen)
+    if is_ignored:
+        warn(f"{file} is left out, because cron doesn't read files with such names: rename it to import it")
+    return not is_ignored

@@ -22,6 +22,7 @@ from dkronpy.features.migration.sources.cron import lines as cron_lines
 from dkronpy.features.migration.sources.cron.guards import succeed_on_false_guards
 from dkronpy.features.migration.sources.cron.names import suggest_names
 from dkronpy.features.migration.sources.cron.times import REBOOT_SCHEDULE, cron_fires, parse_times
+from dkronpy.util.plain_text import join_names
 
 CRON_PATH: Final = "/usr/bin:/bin:/usr/sbin:/sbin:/usr/local/bin:/usr/local/sbin"
 """The union of the PATHs of common crons. Debian's searches the first two directories (or its own PATH with -P), and
@@ -137,8 +138,7 @@ def _convert_line(entry: cron_lines.CrontabEntry, crontab: Crontab, prefix: str,
     if not draft.command and crontab.cron is CronKind.BUSYBOX:
         raise ValueError("the line has a comment, but no command")
     check_text(f"{draft.schedule} {user} {raw_command}")
-    if not draft.schedule.startswith("@"):
-        _check_field_count(" ".join(words))
+    _check_field_count(draft.schedule, " ".join(words))
     if crontab.system and not _USER_PATTERN.fullmatch(user):
         raise ValueError(f"{words[0][:40]!r} is not a user: write one before the command, as in the other lines")
     if problem := crontab.problems.get(entry.number):
@@ -208,9 +208,13 @@ def _without_options(text: str, draft: ImportedJob) -> str:
     return rest[0]
 
 
-def _check_field_count(text: str) -> None:
-    """Raise ValueError if more time fields follow the first five."""
+def _check_field_count(schedule: str, text: str) -> None:
+    """Raise ValueError if the text after a schedule begins with more time fields."""
     if more := cron_lines.count_extra_time_fields(text):
+        if schedule.startswith("@"):
+            raise ValueError(
+                f"{text.split()[0][:40]!r} is not a command: cron has no time fields after {schedule[:40]}"
+            )
         fix = "the seconds at the start and the year at the end" if more == 2 else "the seconds or the year"
         message = f"the line has {5 + more} time fields, but cron has five, which begin with minutes: remove {fix}"
         raise ValueError(message)
@@ -284,15 +288,14 @@ def _set_command(draft: ImportedJob, stdin: str, user: str, env: dict[str, str],
 def _read_variables(draft: ImportedJob, env: dict[str, str]) -> dict[str, str]:
     """Return the variables that a crontab gives to a command. Raises ValueError."""
     variables = {"PATH": CRON_PATH, "SHELL": env.get("SHELL", "/bin/sh")}
-    for name, value in env.items():
-        if not _VARIABLE_NAME_PATTERN.fullmatch(name):
-            note = f"the variable {name[:40]!r} is left out: a shell can't read such a name"
-            draft.add_change(ChangeKind.LEFT_OUT, note)
-            continue
+    if invalid := [name[:40] for name in env if not _VARIABLE_NAME_PATTERN.fullmatch(name)]:
+        names = join_names([repr(name) for name in invalid])
+        draft.add_change(ChangeKind.LEFT_OUT, f"a shell can't read such names, so the job lacks the variables {names}")
+    for name in filter(_VARIABLE_NAME_PATTERN.fullmatch, env):
         if name not in _CRON_VARIABLES:
-            variables[name] = value
+            variables[name] = env[name]
         if name in variables or name == "MAILTO":
-            check_text(value, f"the variable {name} above it")
+            check_text(env[name], f"the variable {name} above it")
     return variables
 
 

@@ -18,12 +18,12 @@ from dkronpy.features.migration.model.migration import CronKind
 
 # ---- The lines of a crontab.
 
-_VARIABLE_PATTERN: Final = re.compile(r"""\s*("[^"]*"|'[^']*'|[^\s="']+)\s*=\s*("[^"]*"|'[^']*'|(?!["']).*?)\s*""")
+_VARIABLE_PATTERN: Final = re.compile(r"""("[^"]*"|'[^']*'|[^\s="']+)\s*+=\s*+("[^"]*"|'[^']*'|(?!["']).*)""")
 _BUSYBOX_VARIABLE_PATTERN: Final = re.compile(r"(MAILTO|SHELL|PATH)=([^\s#]*)")
 CUTOVER_MARK_PATTERN: Final = re.compile(r"[ \t]*# dkronpy took job (?P<job>\S+) at (?P<time>\d{4}-[\d-]+T[\d:.]+Z): ")
 """Matches the prefix with which `dkron cut-over` comments a line out when the cluster takes over its job."""
 _NAME_COMMENT_PATTERN: Final = re.compile(
-    r"#\s*(?:(?:dkron(?:py)?|Puppet) name|Ansible):\s*+(?!None$)(.*\w.*)", re.IGNORECASE
+    r"#\s*(?:(?:dkron(?:py)?|Puppet) name|Ansible):\s*+(?!None$)(\W*+\w.*)", re.IGNORECASE
 )
 """A comment that names the job below it. Ansible writes `None` for a job without a name."""
 
@@ -49,7 +49,7 @@ def format_cutover_mark(job: str, time: TimeNs) -> str:
 def parse_entries(text: str, cron: CronKind = CronKind.VIXIE) -> Iterator[CrontabEntry]:
     """Yield the lines of a crontab that define jobs, including the lines that `dkron cut-over` has commented out."""
     env: dict[str, str] = {}
-    ignored: tuple[str, ...] = ()
+    ignored: dict[str, None] = {}
     name = ""
     for number, line in _join_continued_lines(text) if cron is CronKind.BUSYBOX else enumerate(text.split("\n"), 1):
         mark = CUTOVER_MARK_PATTERN.match(line)
@@ -60,14 +60,14 @@ def parse_entries(text: str, cron: CronKind = CronKind.VIXIE) -> Iterator[Cronta
             if named := _NAME_COMMENT_PATTERN.fullmatch(stripped):
                 name = named[1]
         elif mark or not (variable := _parse_variable(stripped)):
-            yield CrontabEntry(number, stripped, env, ignored, name, mark["job"] if mark else "")
+            yield CrontabEntry(number, stripped, dict(env), tuple(ignored), name, mark["job"] if mark else "")
             name = ""
         elif cron is CronKind.VIXIE:
-            env = {**env, variable[0]: variable[1]}
+            env[variable[0]] = variable[1]
         elif supported := _BUSYBOX_VARIABLE_PATTERN.match(stripped):
-            env = {**env, supported[1]: _unquote(supported[2])}
-        elif variable[0] not in ignored:
-            ignored = (*ignored, variable[0])
+            env[supported[1]] = _unquote(supported[2])
+        else:
+            ignored[variable[0]] = None
 
 
 def _join_continued_lines(text: str) -> Iterator[tuple[int, str]]:
@@ -84,7 +84,7 @@ def _join_continued_lines(text: str) -> Iterator[tuple[int, str]]:
 
 
 def _parse_variable(line: str) -> tuple[str, str] | None:
-    match = _VARIABLE_PATTERN.fullmatch(line)
+    match = _VARIABLE_PATTERN.fullmatch(line.strip())
     if match is None or line[0] in "*@0123456789":
         return None
     return _unquote(match[1]), _unquote(match[2])
@@ -96,10 +96,11 @@ def _unquote(text: str) -> str:
 
 # ---- The parts of a line.
 
+_TIME_NAMES: Final = "|".join((*MONTH_FIELD.names.split(), *WEEKDAY_FIELD.names.split()))
 _TIME_FIELD_PATTERN: Final = re.compile(
-    rf"(?:[*?\d,/#LW-]|{'|'.join((*MONTH_FIELD.names.split(), *WEEKDAY_FIELD.names.split()))})+", re.ASCII
+    rf"(?:[*?\d,/#LW-]|{_TIME_NAMES})++|(?i:(?:{_TIME_NAMES})(?:[,-](?:{_TIME_NAMES}))++)", re.ASCII
 )
-"""Matches a time field, including those of Quartz and Spring."""
+"""Matches a time field, including those of Quartz and Spring. `jan` alone may be a user or a program."""
 RECORD_COMMAND_PATTERN: Final = re.compile(
     r"""\bdkron(?:py)?['"]?\s+record\s+(?:--\w+(?:=|\s+)(?>'[^']*'\s+|\S+\s+))*([\w-]+)"""
 )

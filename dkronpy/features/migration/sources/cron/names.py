@@ -16,6 +16,8 @@ from dkronpy.features.migration.sources.cron.lines import SHELL_TOKEN_PATTERN
 # ---- Gives the lines of a crontab names that tell them apart.
 
 _MAX_DETAILS: Final = 3
+_MAX_COMMAND_CHARS: Final = 1000
+"""How much of a command counts for its name. It limits the time that the patterns below can take."""
 
 
 class CommandSummary(NamedTuple):
@@ -43,7 +45,7 @@ def suggest_names(commands: Sequence[str]) -> list[str]:
 def summarize_command(command: str) -> CommandSummary:
     """Summarize the first program of a command that does real work, unlike `cd` or a test."""
     folders: list[str] = []
-    calls = [*_split_calls(command)]
+    calls = [*_split_calls(command[:_MAX_COMMAND_CHARS])]
     for index, call in enumerate(calls):
         if call.words[0] == "cd":
             folders = _folders(f"{call.words[-1]}/")
@@ -200,7 +202,9 @@ _SECRET_OPTION_PATTERN: Final = re.compile(
     r"pass|pwd|secret|token|key|auth|bearer|^-[pHuaP]$|^-p.|^--(?:user|header)", re.IGNORECASE
 )
 """Options whose values must not end up in a name."""
-_RANDOM_ID_PATTERN: Final = re.compile(r"(?:\d[a-z]+){2}\d|[0-9a-f]{8}-[0-9a-f]{4}-|\d{9}|(?=[^_-]*\d)[^_-]{25}")
+_RANDOM_ID_PATTERN: Final = re.compile(
+    r"(?:\d[a-z]+){2}\d|[0-9a-f]{8}-[0-9a-f]{4}-|\d{9}|(?<![^_-])(?=[^_-]*\d)[^_-]{25}"
+)
 _MIXED_CASE_ID_PATTERN: Final = re.compile(r"(?<![\w-])(?=[\w-]*\d)(?=[\w-]*[a-z])(?=[\w-]*[A-Z])[\w-]{16,}")
 """This pattern and the one above match words that look like ids or tokens."""
 _MAX_WORD_CHARS: Final = 40
@@ -256,7 +260,7 @@ def _without_secrets(arguments: Sequence[str]) -> Iterator[str]:
 def _extract_words(argument: str) -> list[str]:
     """Return the words for a name in an argument, the most distinctive first."""
     argument = _MIXED_CASE_ID_PATTERN.sub("", argument)
-    if url := re.fullmatch(r"\w+://(?:[^/]*@)?([^/:?]*)[^/?]*([^?]*)\??(.*)", argument, re.DOTALL):
+    if url := re.fullmatch(r"\w+://(?:[^/]*@)?+([^/:?]*+)[^/?]*+([^?]*+)\??(.*)", argument, re.DOTALL):
         host, path, query = url.groups()
         path = "" if re.search(r"hook|ping|token|key|/bot", f"{host}{path}") else path  # its end is a credential
         values = (_slugify(part.partition("=")[2]) for part in _without_secrets(query.split("&")))

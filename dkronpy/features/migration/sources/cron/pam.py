@@ -25,7 +25,7 @@ from dkronpy.features.migration.sources.cron.writing import CrontabUnreadableErr
 _DEBIAN_SERVICE: Final = "cron"
 _CRONIE_SERVICE: Final = "crond"
 _MAX_INCLUDE_DEPTH: Final = 8
-_RULE_PATTERN: Final = re.compile(r"-?(auth|session)\s+(\[[^]]*\]|\S+)\s+(\S+)(.*)", re.IGNORECASE)
+_RULE_PATTERN: Final = re.compile(r"-?(auth|session)\s+(\[[^]]*\]|\S+)\s+(\S++)(.*)", re.IGNORECASE)
 _UNSUPPORTED_MODULES: Final = ("pam_chroot", "pam_group", "pam_mount", "pam_namespace", "pam_tmpdir", "pam_umask")
 """Modules that change what a job's process can see or do."""
 

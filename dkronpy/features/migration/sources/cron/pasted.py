@@ -15,7 +15,12 @@ from dkronpy.core.values.fields import CHOICE, MapKey, SpecError, Text, TextMap,
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.model.migration import CronKind
-from dkronpy.features.migration.sources.cron.files import UNKNOWN_MACHINE, has_user_column, is_script
+from dkronpy.features.migration.sources.cron.files import (
+    UNKNOWN_MACHINE,
+    describe_other_file,
+    find_misread_lines,
+    has_user_column,
+)
 from dkronpy.features.migration.sources.cron.importer import NO_USER_CHANGE, Crontab, read_crontabs
 from dkronpy.features.migration.sources.cron.kinds import describe_ambiguous_line, detect_cron_from_text
 from dkronpy.features.migration.sources.cron.lines import parse_entries
@@ -77,8 +82,8 @@ class PastedLines(NamedTuple):
 def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
     """Return the lines that are neither comments nor variables. Jobs get names that none of the `stored` ones has,
     unless the user has chosen one. Raises SpecError if the text is no crontab, or if it is unclear who runs it."""
-    if is_script(pasted.text):
-        raise SpecError([("text", "is a script, not a crontab: paste the crontab that runs it")])
+    if other := describe_other_file(pasted.text):
+        raise SpecError([("text", other)])
     try:
         system = pasted.system
         if system is None:
@@ -88,7 +93,8 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
     known_cron = (None if system else pasted.cron) or detect_cron_from_text(pasted.text, system=system)
     cron = known_cron or CronKind.VIXIE
     cron_hint = "" if known_cron else "say which cron reads the crontab"
-    jobs = read_crontabs([Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, cron_hint=cron_hint)])
+    crontab = Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, cron_hint=cron_hint)
+    jobs = read_crontabs([crontab._replace(problems=find_misread_lines(crontab, UNKNOWN_MACHINE))])
     options = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
     defaults = {field: value for field, value in options.items() if value}
     documents: list[Json] = [{} if job.problem else {**defaults, **job.document} for job in jobs]

@@ -27,7 +27,7 @@ _SCHEDULE_OPTION_PATTERN: Final = re.compile(r"--schedule(?:=|\s+)(?:'[^']*'|\S+
 
 _PROGRAM_PATTERN: Final = re.compile(r"[A-Za-z0-9_./~+-]+")
 _OPERATOR_PATTERN: Final = re.compile(r"[;|&()`]")
-_REDIRECTION_PATTERN: Final = re.compile(r"[0-9]*[<>]&[0-9-]+|&>>?")
+_REDIRECTION_PATTERN: Final = re.compile(r"[<>]&[0-9-]+|&>>?")
 """Redirections with a character that is otherwise an operator."""
 
 

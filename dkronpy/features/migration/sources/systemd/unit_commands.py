@@ -13,7 +13,7 @@ from dkronpy.features.migration.sources.systemd.unit_paths import SYSTEM_UNIT_DI
 VARIABLE_NAME_PATTERN: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
 _HOST_SPECIFIERS: Final = {"H": '"$(uname -n)"', "l": '"$(uname -n | cut -d. -f1)"'}
 """Specifiers for the node's name, and how a shell writes them."""
-_SUBSTITUTION_PATTERN: Final = re.compile(r"\$\$|\$\{([^}:]*)\}|\0([Hl])")
+_SUBSTITUTION_PATTERN: Final = re.compile(r"\$\$|\$\{([^}:]{0,255})\}|\0([Hl])")
 """Matches `$$`, `${NAME}`, or a host name specifier that is marked with a NUL. systemd does not know `${A:-b}`."""
 
 

@@ -146,7 +146,9 @@ def split_commands(text: str) -> list[list[str]]:
 
 
 def _skip_space(text: str, position: int) -> int:
-    return len(text) - len(text[position:].lstrip(WHITE_SPACE))
+    while position < len(text) and text[position] in WHITE_SPACE:
+        position += 1
+    return position
 
 
 def _read_word(text: str, position: int, *, strict: bool) -> tuple[str, int]:

@@ -79,9 +79,11 @@ def test_owners(file: str, given: CrontabOptions, expected: tuple[bool, str]) ->
     assert (crontab.system, crontab.user) == expected
 
 
-def found(name: Path) -> tuple[list[Crontab], str]:
+def found(*names: Path) -> tuple[list[Crontab], str]:
     notes: list[str] = []
-    crontabs = list(find_crontabs([str(name)], CrontabOptions(), lambda file: read_text(Path(file)), notes.append))
+    crontabs = list(
+        find_crontabs([*map(str, names)], CrontabOptions(), lambda file: read_text(Path(file)), notes.append)
+    )
     return crontabs, "\n".join(notes)
 
 
@@ -106,6 +108,60 @@ def test_scripts_are_no_crontabs(tmp_path: Path) -> None:
     for name in (folder, folder / "a"):
         with pytest.raises(ValueError, match="script"):
             found(name)
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "kind"),
+    [
+        ("anacrontab", "", "anacron"),
+        ("tab", "HOME=/root\n1 5 cron.daily run-parts --report /etc/cron.daily\n", "anacron"),
+        ("tab", "@monthly 15 cron.monthly run-parts /etc/cron.monthly\n", "anacron"),
+        ("cron.allow", "alice\n", "users"),
+        ("cron.deny", "", "users"),
+        ("spool/fcron/root.orig", "0 5 1 * 1 a\n", "fcron"),
+        ("tab", "!nice(5)\n0 5 1 * 1 a\n0 6 * * * b\n", "fcron"),
+        ("tab", "@ 1h a\n", "fcron"),
+        ("tab", "@daily 12h a\n%nightly * 21-23 b\n", "fcron"),
+        ("incron.d/a", "", "incron"),
+        ("tab", "/srv/in IN_CLOSE_WRITE /opt/a $@/$#\n", "incron"),
+        ("cron.weekly/a", "0 5 * * * a\n", "script"),
+        ("install", "#!/bin/sh\ncrontab - <<END\n0 5 * * * a\nEND\n", "script"),
+    ],
+)
+def test_other_files_are_refused_by_name(tmp_path: Path, name: str, text: str, kind: str) -> None:
+    with pytest.raises(ValueError, match=rf"{name} is .*{kind}, not a crontab"):
+        build_crontab(str(tmp_path / name), text, CrontabOptions(), pytest.fail)
+
+
+@pytest.mark.parametrize(
+    ("line", "system"),
+    [
+        ("@monthly 15 cron.monthly run-parts /etc/cron.monthly", False),
+        ("@monthly 15 cron.monthly run-parts /etc/cron.monthly", True),
+        ("0 0 2 * * mon-fri /opt/a", False),
+        ("/dev/sda1 / ext4 defaults 0 1", False),
+        ("0 5 * * * root /opt/a", False),
+        ("0 5 * * * nobody cd /srv && ./a", False),
+        ("0 5 * * * cd /srv && ./a", True),
+        ("0 5 * * * php /srv/a.php", True),
+        ("0 5 * * * backup.sh all", True),
+        ("0 5 * * * tidy >/dev/null 2>&1", True),
+    ],
+)
+def test_no_command_is_made_of_other_columns(line: str, system: bool) -> None:
+    text = f"{line}\n0 5 * * * {'git ' * system}/opt/b\n0 5 * * * root {'> /tmp/log' if system else '-b macro.C'}\n"
+    bad, *good = read_crontabs([build_crontab("tab", text, CrontabOptions(system), pytest.fail)])
+    assert bad.problem.startswith("tab, line 1: ")
+    assert [job.problem for job in good] == ["", ""]
+
+
+def test_copies_are_only_read_if_they_are_named_alone(tmp_path: Path) -> None:
+    names = ["crontab", "crontab.dpkg-old", "crontab~", "crontab.bak", "tmp.aB3xYz"]
+    for name in names:
+        (tmp_path / name).write_text(LINE)
+    for crontabs, notes in (found(tmp_path), found(*(tmp_path / name for name in names))):
+        assert ([Path(crontab.name).name for crontab in crontabs], notes.count("left out")) == (["crontab"], 4)
+    assert len(found(tmp_path / "crontab.bak")[0]) == 1
 
 
 @pytest.mark.parametrize(
