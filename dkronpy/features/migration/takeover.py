@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -17,8 +17,9 @@ from msgspec.structs import replace
 from dkronpy.api.jobs.restore import JobBackup
 from dkronpy.cluster.config import TakeOver
 from dkronpy.core.model.faults import StartError
-from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.member import Member, has_zero_count
 from dkronpy.core.model.requests import parse_execution
+from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -29,6 +30,7 @@ from dkronpy.features.migration.kinds import TAKEOVER
 from dkronpy.features.migration.model.takeover import DkronTakeoverState, RaftLogPosition
 from dkronpy.features.migration.sources.dkron.data.directory import DkronData, is_data_dir, read_data_dir
 from dkronpy.features.migration.sources.dkron.importer import convert_dump
+from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.writing import JobError, Writer
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import StoreError
@@ -39,7 +41,7 @@ log = logging.getLogger(__name__)
 EDIT_AUTHOR: Final = "takeover"
 POLL_INTERVAL_SECONDS: Final = 0.1
 WRITE_RETRY_SECONDS: Final = 1.0
-MAX_LISTED_REJECTED_JOBS: Final = 100
+MAX_LISTED_JOBS: Final = 100
 MAX_START_DELAY_NS: Final = 5 * SECOND
 """A fire that was due this shortly before Dkron's last write may not have started yet."""
 PACKAGE_DATA_DIR: Final = Path("/dkron.data")
@@ -154,8 +156,9 @@ class DkronTakeover(Writer):
         refused = [(job.name, job.problem) for job in jobs if job.problem]
         refused += [(name, str(error)) for name, error in backup.refused]
         _log_changes(imported, refused)
-        left_out = tuple(name for name, _ in refused[:MAX_LISTED_REJECTED_JOBS])
-        await self._update_state(lambda state: replace(state, ended=self._now(), left_out=left_out))
+        left_out = tuple(name for name, _ in refused[:MAX_LISTED_JOBS])
+        unplaced = tuple(self._without_nodes(backup.jobs)[:MAX_LISTED_JOBS])
+        await self._update_state(lambda state: replace(state, ended=self._now(), left_out=left_out, unplaced=unplaced))
         counts = f"{len(imported)} of Dkron's {len(jobs)} jobs and {executions} executions"
         log.info("took over %s from %s; its files are unchanged", counts, self._raft_dir)
 
@@ -200,9 +203,19 @@ class DkronTakeover(Writer):
         is_empty = not self._has_data and not self._mirror.jobs
         if self._enabled and is_empty and (elsewhere := self._describe_other_data()):
             warnings.append(f"this server has no jobs, and Dkron's are in {elsewhere}")
+        if self._has_data and (unplaced := self._without_nodes(self._state.unplaced)):
+            fix = "start the nodes that had them, or give the jobs other tags"
+            warnings.append(f"no node has the tags of Dkron's jobs {join_names(unplaced)}, so they don't run: {fix}")
         if self._has_data and (leftover := self._describe_unimported_data()) and is_data_dir(self._raft_dir.parent):
             warnings.append(f"{leftover}. To end this warning, move that directory away")
         return warnings
+
+    def _without_nodes(self, names: Iterable[str]) -> list[str]:
+        """Return the jobs that should run, but whose tags no node has."""
+        nodes = self._host.nodes()
+        jobs = (job for name in names if (job := get_job_definition(self._mirror, name)) and not job.disabled)
+        wanted = (job for job in jobs if not any(map(has_zero_count, job.tags.values())))
+        return [job.name for job in wanted if not expected_members(job.tags, nodes)]
 
     def _describe_other_data(self) -> str:
         """Return another place where a Dkron has left its data, and how to import it."""

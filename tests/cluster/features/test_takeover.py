@@ -90,6 +90,28 @@ def test_each_run_that_is_caught_up_starts_its_dependent(server: Agent, witness:
     assert_soon(lambda: sorted(witness.lines()) == ["child"] * 3 + ["parent"] * 3, 60, "three chains have run")
 
 
+def test_jobs_with_dkrons_own_tags_run_or_stay_a_warning(server: Agent, witness: Witness) -> None:
+    tags = {"expect": "1:1", "bootstrap": "1", "role": "dkron", "dc": "dc1", "region": "global", "server": "true"}
+    jobs = [job(key, witness.note(key), tags={key: value}) for key, value in tags.items()]
+    lost = [
+        job("version", tags={"version": "4.0.9"}),
+        job("port", tags={"port": "1"}),
+        job("off", tags={"port": "1:0"}),
+    ]
+    dkron.write_data_dir(
+        server.data, [*jobs, *lost], commands=dkron.run("bootstrap", dkron.WRITTEN - SECOND, node_name="node1")
+    )
+    server.start()
+    for name in tags:
+        assert server.call("POST", f"/v1/jobs/{name}/run").status == 200
+    assert_soon(lambda: sorted(witness.lines()) == sorted(tags), 60, "the jobs have run")
+    assert Mentions("job version: tag version … does not run") in server.logged().splitlines()
+    assert "tags of Dkron's jobs port, version, so" in warnings(server)
+    server.change("port", tags={"node": "node1"})
+    server.change("version", disabled=True)
+    assert "Dkron" not in warnings(server)
+
+
 def test_a_job_that_cannot_come_over_stays_a_warning(server: Agent) -> None:
     jobs = [
         job("good", schedule="@at 2999-01-01T00:00:00Z"),

@@ -29,6 +29,8 @@ class DkronTakeoverState(msgspec.Struct, frozen=True, omit_defaults=True):
     ended: TimeNs = 0
     left_out: tuple[str, ...] = ()
     """The names of the jobs that could not be imported. A long list is truncated."""
+    unplaced: tuple[str, ...] = ()
+    """The names of the jobs whose tags no node had then, also truncated."""
 
     @property
     def newest_server(self) -> str:

@@ -33,6 +33,7 @@ from dkronpy.features.migration.importer.imported_job import ImportedJob, Source
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.dkron.definitions import fingerprint_job
 from dkronpy.features.migration.sources.dkron.schedules import dkron_fires, translate_schedule
+from dkronpy.features.migration.sources.dkron.tags import convert_own_tags
 
 # ---- Takes the jobs and executions of another dkronpy server as they are.
 
@@ -97,6 +98,7 @@ def convert_dump(dump: DkronDump, *, now: TimeNs) -> list[ImportedJob]:
                 raise ValueError(f"name: {original!r} and {other!r} would both be named {name!r} here: {fix}")
             draft = _convert_job(source, dialect, names, now)
             executions = convert_executions(dump.executions.get(original, ()), original)
+            convert_own_tags(draft, dialect, executions)
             draft.document["status"] = _status(source, dialect, executions)
             if not draft.document.get("parent_job"):
                 draft.source_fires = _source_fires(source, draft.document, dialect)

@@ -155,6 +155,34 @@ def test_tags_of_dkron_1(value: str, written: str, expected: list[ChangeKind]) -
     assert kinds(job) == expected
 
 
+@pytest.mark.parametrize(
+    ("tags", "nodes", "written", "said"),
+    [
+        ({"expect": "3:1"}, [], {"server": "true:1"}, "selects the servers"),
+        ({"expect": "3:2", "server": "true:1", "dc": "eu"}, ["a"], {"server": "true:1", "dc": "eu"}, "the servers"),
+        ({"bootstrap": "1"}, ["a", "a"], {"node": "a"}, "selects a, where it ran"),
+        ({"version": "4.0.9:1"}, ["a"], {"node": "a:1"}, "selects a, where it ran"),
+        ({"version": "4.0.9"}, ["a", "b"], {"version": "4.0.9"}, "does not run … ran on a, b"),
+        ({"version": "4.0.9", "node": "b"}, ["a"], {"version": "4.0.9", "node": "b"}, "does not run"),
+        ({"bootstrap": "1"}, [], {"bootstrap": "1"}, "does not run"),
+        ({"expect": "3:0"}, ["a"], {"expect": "3:0"}, "selects no node"),
+        ({"role": "dkron:1"}, ["a"], {"role": "dkron:1"}, "sets its own role"),
+    ],
+)
+def test_tags_that_dkron_gave_its_nodes(
+    tags: dict[str, str], nodes: list[str], written: dict[str, str], said: str
+) -> None:
+    executions = [run(group, node_name=node) for group, node in enumerate(nodes, 1)]
+    (job,) = take(v4(tags=tags), executions={"job1": executions})
+    assert job.document["tags"] == written
+    assert [change.text for change in job.changes] == [Mentions(said)]
+
+
+def test_the_version_tag_is_the_users_own_in_dkron_1() -> None:
+    (job,) = take(v1(tags={"version": "2", "dkron_version": "1.2.5"}), executions={"job1": [run(1)]})
+    assert job.document["tags"] == {"version": "2", "node": "n1"}
+
+
 def test_tags_of_dkron_4() -> None:
     (job,) = take(v4(tags={"role": "web|db", "zone": "a:b:1"}))
     assert job.document["tags"] == {"role": "web|db", "zone": "a"}
