@@ -21,6 +21,7 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule.wording import TimeFormatter, format_span
+from dkronpy.core.schedule.zone_names import join_with_and
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
 
 _MAX_NAMED_NODES: Final = 5
@@ -163,10 +164,6 @@ def _describe_results(executions: Sequence[Execution]) -> str:
 
 def _list_nodes(nodes: Sequence[str]) -> str:
     return f"{len(nodes)} nodes" if len(nodes) > _MAX_NAMED_NODES else join_with_and(nodes)
-
-
-def join_with_and(words: Sequence[str]) -> str:
-    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
 
 
 def _explain_delay(first: Execution) -> str:

@@ -16,12 +16,12 @@ from dkronpy.api.base.query import JobNames
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import one_of
 from dkronpy.api.jobs.validation import name_in
-from dkronpy.api.runs.explain_words import join_with_and
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL, NotifyEvent, NotifySettings, Urgency
 from dkronpy.core.schedule.wording import format_span
+from dkronpy.core.schedule.zone_names import join_with_and
 from dkronpy.core.values.fields import parse_document
 from dkronpy.features.alerts.api.channels import channel_fault
 from dkronpy.features.alerts.api.scope import AlertScope
