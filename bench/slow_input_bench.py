@@ -1,0 +1,186 @@
+"""Measures how late a job that fires each second starts while users send the slowest inputs that we know.
+
+    python bench/slow_input_bench.py [--seconds 3] [--senders 4] [WORD ...]
+
+One server gets each kind of input from several connections, over and over. An idle server comes first, for comparison.
+With words, only the kinds whose names contain one of them are sent. The exit code is 1 if a run was over 1 s late.
+"""
+
+from __future__ import annotations
+
+import argparse
+import http.client
+import json
+import math
+import sys
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from itertools import count, cycle
+from typing import Any, NamedTuple
+
+from agent import Agent, agent
+from fires_bench import seconds_of
+
+MAX_LATE_SECONDS = 1.0
+ANSWER_TIMEOUT_SECONDS = 60
+NUMBER = "@NUMBER@"
+"""Each request has another number in this place, so that no cache helps."""
+
+
+class Request(NamedTuple):
+    method: str
+    path: str
+    body: bytes = b""
+
+
+def send(endpoint: str, body: object) -> Request:
+    method, path = endpoint.split()
+    return Request(method, f"/v1{path}", json.dumps(body, separators=(",", ":"), ensure_ascii=False).encode())
+
+
+def job(name: str = "slow", executor: str = "shell", **fields: Any) -> dict[str, Any]:
+    return {
+        "name": name,
+        "schedule": "@manually",
+        "executor": executor,
+        "executor_config": {"command": "true"},
+    } | fields
+
+
+def options(executor: str, **config: str) -> Request:
+    return send("POST /jobs", job(executor=executor, executor_config=config))
+
+
+def run(executor: str = "shell", **config: str) -> Request:
+    """Store a job and run it. Each run ends before the next one starts."""
+    return send("POST /jobs?runoncreate=true", job("run", executor, executor_config=config, concurrency="forbid"))
+
+
+def dry_run(jobs: object) -> Request:
+    return send("POST /apply", {"dry_run": True, "jobs": jobs})
+
+
+def schedule_inputs() -> Iterator[tuple[str, list[Request]]]:
+    never = " ".join(f"RRULE:FREQ=DAILY;BYSETPOS={position}" for position in range(5, 35))
+    entries = [{"schedule": f"RRULE:FREQ=DAILY;BYSETPOS={position}"} for position in range(5, 25)]
+    previews = [send("POST /schedule/preview", {"schedule": never}), send("POST /jobs", job(schedules=entries))]
+    yield "schedules that never fire", previews
+    event = "BEGIN:VEVENT\nDTSTART:20000101T000000Z\nDURATION:PT1S\nRRULE:FREQ=DAILY;BYSETPOS=5\nEND:VEVENT\n"
+    calendar = {"icalendar": f"BEGIN:VCALENDAR\n{event * 1000}END:VCALENDAR\n"}
+    yield "calendars", [send("POST /calendar/preview", calendar)]
+    lines = ("* * * * * a " + '"\\' * 49_000, "A='a'" + " " * 99_000 + "!", "* * * * * curl a://" + "/" * 99_000)
+    texts = [*lines, "0 0 31 2 * true\n" * 1000]
+    yield "crontabs", [send("POST /crontab/preview", {"text": text}) for text in texts]
+
+
+def job_inputs() -> Iterator[tuple[str, list[Request]]]:
+    keys = [f"k{number}" for number in range(60_000)]
+    yield "JSON with many values", [send("POST /jobs", job(calendars=[0.5] * size)) for size in (99_000, 250_000)]
+    yield "JSON with deep nesting", [Request("POST", "/v1/jobs", text * 1_000_000) for text in (b"[", b"9")]
+    yield "amendments for Dkron", [send("POST /jobs", job(metadata=dict.fromkeys(keys)))]
+    yield "misspelt fields", [dry_run([job() | dict.fromkeys(keys)]), dry_run([job() | {"a." * 400_000: 1}])]
+    durations = [options("shell", timeout=text) for text in ("11s" * 50 + "!", "0" * 900_000 + "!")]
+    yield "durations and sizes", [*durations, options("shell", mem_limit="1" + " " * 900_000 + "!")]
+    commands = (f"echo '{NUMBER}{'a' * 99_000}';", f"echo {NUMBER};" + '"a"' * 22_000, "curl " * 19_000)
+    yield "commands", [options("shell", command=command) for command in commands]
+    variables = ("A=" + "$a" * 49_000, "A=1" + " a=b" * 24_000, "{{" * 49_000)
+    yield "environments", [options("shell", command="true", env=env) for env in variables]
+    blanks = " " * 99_000
+    sql = options("sql", url="sqlite:///:memory:", query="SELECT 1", fail_if=f"a{blanks}!")
+    grpc = options("grpc", url="127.0.0.1:1/a.B/C", headers=f"a:{blanks}é")
+    yield "options of executors", [sql, grpc, options("rabbitmq", url=f"amqp://127.0.0.1:1/{blanks}!")]
+    patterns = (NUMBER + "[a-\uffff]" * 1900, f"(?i){NUMBER}" + "[a-\uffff]" * 40, NUMBER + "[aя1]" * 1900)
+    http = [options("http", method="GET", url="http://127.0.0.1:1/", expectBody=pattern) for pattern in patterns]
+    yield "regular expressions: compiling", http
+    hook = {"url": "http://127.0.0.1:1/", "body": "{" * 99_000}
+    yield "templates", [send("PUT /channels/slow", {"webhook": hook})]
+
+
+def bulk_inputs() -> Iterator[tuple[str, list[Request]]]:
+    yield "apply: 60 MB of small values", [dry_run([0] * 3_900_000), dry_run([[]] * 20_000_000)]
+    yield "apply: many jobs", [dry_run([job(f"job-{number}") for number in range(20_000)])]
+    loop = [job(f"job-{number}", parent_job=f"job-{(number + 1) % 20_000}") for number in range(20_000)]
+    yield "apply: a loop of parents", [dry_run(loop)]
+    yield "restore: many jobs", [send("POST /restore?atomic=true", [*(job(f"j{n}") for n in range(20_000)), {}])]
+    jobs = [job(f"job-{number}", schedule=f"{number % 60}/1 * * * * *") for number in range(100)]
+    timeline = send("POST /timeline/preview", {"job": "probe", "schedule": "* * * * * *"})
+    yield "whatif and the timeline", [send("POST /whatif", {"jobs": jobs}), timeline]
+
+
+def run_inputs(port: int) -> Iterator[tuple[str, list[Request]]]:
+    url = f"http://127.0.0.1:{port}/v1/openapi.yaml"
+    yield "regular expressions: searching", [run("http", method="GET", url=url, expectBody=r"(?s)(?:.*+!|(\w+)+\0)")]
+    aliases = f"- &a {'x' * 4000}\n- &b [{'*a,' * 400}]\n- [{'*b,' * 400}]"
+    yield "YAML aliases", [run(script=f"cat > $RUN_DIR/return_data.yaml <<E\n{aliases}\nE\n", run_dir="true")]
+    secret = send("PUT /secrets/slow", {"value": "a" * 20_000})
+    printer = r"head -c 1000000 /dev/zero | tr '\0' a"
+    yield "masking of secrets", [secret, run(command=printer, shell="true", env="A={{secret: slow}}")]
+    checks = run(command=f"echo 'OK|' {'a ' * 4000}", shell="true", exit_codes="nagios")
+    failure = run(command=f"echo {'connect to ' * 700}; exit 1", shell="true")
+    silence = send("POST /silences", {"jobs": [f"{'*a' * 490}{NUMBER}{n}" for n in range(100)], "for": "1h"})
+    yield "scans of output, and globs", [checks, failure, silence]
+    # The jobs stay, so this kind comes last.
+    stored = send("POST /apply", {"jobs": [job(f"stored-{number}") for number in range(2000)]})
+    yield "searches for jobs", [stored, Request("GET", f"/v1/search?search={'e+' * 4000}")]
+
+
+def keep_sending(running: Agent, requests: list[Request], until: float) -> set[int]:
+    """Send each request at least once, and go on until this time. Return the statuses of the responses."""
+    statuses: set[int] = set()
+    with closing(http.client.HTTPConnection("127.0.0.1", running.port, timeout=ANSWER_TIMEOUT_SECONDS)) as connection:
+        for sent, request in zip(count(1), cycle(requests)):
+            connection.request(*request[:2], request.body.replace(NUMBER.encode(), b"%d" % time.monotonic_ns()))
+            response = connection.getresponse()
+            response.read()
+            statuses.add(response.status)
+            if sent >= len(requests) and time.time() > until:
+                break
+    return statuses
+
+
+def worst_lateness(running: Agent, begun: float) -> float:
+    """Wait for the probe's next fire. Return how late the latest of its runs since `begun` has started, in seconds."""
+    last = math.ceil(time.time())
+    while True:
+        runs = running.call("GET", "/v1/executions?job=probe&limit=200")
+        starts = {seconds_of(run["fire_time"]): seconds_of(run["started_at"]) for run in runs if run["started_at"]}
+        if last in starts or time.time() > last + ANSWER_TIMEOUT_SECONDS:
+            return max(starts.get(fire, math.inf) - fire for fire in range(math.ceil(begun), last + 1))
+        time.sleep(0.1)
+
+
+def measure(running: Agent, kind: str, requests: list[Request], given: argparse.Namespace) -> float:
+    """Send one kind of input, and print and return the probe's worst lateness meanwhile."""
+    begun = time.time()
+    until = begun + given.seconds
+    with ThreadPoolExecutor(given.senders) as threads:
+        senders = [threads.submit(keep_sending, running, requests, until) for _ in range(given.senders)]
+    statuses = sorted({status for sender in senders for status in sender.result()})
+    took = time.time() - begun
+    late = worst_lateness(running, begun)
+    print(f"{kind:34} {late * 1000:6.0f} ms late; sent for {took:4.1f} s; statuses {statuses}", flush=True)
+    return late
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seconds", type=int, default=3)
+    parser.add_argument("--senders", type=int, default=4)
+    parser.add_argument("words", nargs="*")
+    given = parser.parse_args()
+    with agent("--log-level=error") as running:
+        kinds = [*schedule_inputs(), *job_inputs(), *bulk_inputs(), *run_inputs(running.port)]
+        running.call("POST", "/v1/jobs", job("probe", schedule="* * * * * *"))
+        begun = time.time()
+        time.sleep(given.seconds)
+        print(f"{'an idle server':34} {worst_lateness(running, begun) * 1000:6.0f} ms late", flush=True)
+        chosen = [(kind, requests) for kind, requests in kinds if any(word in kind for word in given.words or [""])]
+        worst = max(measure(running, kind, requests, given) for kind, requests in chosen)
+    print(f"worst: {worst * 1000:.0f} ms")
+    return int(worst > MAX_LATE_SECONDS)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
