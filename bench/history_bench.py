@@ -242,7 +242,7 @@ async def mariadb(folder: Path) -> AsyncGenerator[Place]:
 
 @asynccontextmanager
 async def mongodb(folder: Path) -> AsyncGenerator[Place]:
-    with MongoDb(folder) as server:
+    with MongoDb(folder, disk=True) as server:
 
         async def make() -> History:
             return MongoHistory(server.dsn(fresh()))

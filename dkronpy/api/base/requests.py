@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import time
 from typing import Any, Final, cast
 
 import msgspec
@@ -139,11 +140,12 @@ async def decode_bulk(raw: bytes, levels: int = 2) -> Any:
 
 
 def _decode_large(raw: bytes, levels: int) -> Any:
-    if sum(raw.count(mark) for mark in b",[{") > MAX_BULK_VALUES:
+    starts = range(0, len(raw), MAX_BODY_BYTES)
+    if sum(raw.count(mark, start, start + MAX_BODY_BYTES) for start in starts for mark in b",[{") > MAX_BULK_VALUES:
         raise HttpError(413, f"the body has more than {MAX_BULK_VALUES:,} values: send fewer jobs at once")
     try:
-        return _decode_pieces(decode_text(raw).encode(), levels)
-    except (FormatError, msgspec.DecodeError, RecursionError) as error:
+        return _decode_pieces(raw if raw[:1] in (b"[", b"{") else decode_text(raw).encode(), levels)
+    except (FormatError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         if len(raw) <= MAX_BODY_BYTES:
             return decode(raw)  # This explains the mistake better.
         raise HttpError(400, f"the body is not a JSON object or list: {error}") from None
@@ -154,7 +156,9 @@ def _decode_pieces(raw: bytes | msgspec.Raw, levels: int) -> Any:
         return _limit_values(_DECODER.decode(raw), len(raw))
     if not levels:
         raise HttpError(413, f"a job or calendar in the body is too large: at most {MAX_BODY_BYTES} bytes are allowed")
+    begun = time.thread_time()
     pieces = _SPLITTER.decode(raw)
+    time.sleep(time.thread_time() - begun)  # The loop catches up before the next long call.
     if isinstance(pieces, str):
         return pieces
     if len(pieces) > MAX_BULK_ENTRIES:

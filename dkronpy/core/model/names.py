@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import re
 import unicodedata
@@ -80,17 +81,22 @@ def matches_any_pattern(name: str, patterns: Sequence[str]) -> bool:
 
 def _matches_pattern(name: str, pattern: str) -> bool:
     """Match without a regular expression, because compiling those of many long patterns would take seconds."""
-    first, _, rest = pattern.partition("*")
-    middle, _, last = rest.rpartition("*")
+    first, middle, last = _split_pattern(pattern)
     position = len(first)
     end = len(name) - len(last)
     if position > end or not name.startswith(first) or not name.endswith(last):
         return False
-    for part in filter(None, middle.split("*")):
+    for part in middle:
         if (start := name.find(part, position, end)) < 0:
             return False
         position = start + len(part)
     return True
+
+
+@functools.lru_cache(maxsize=4096)
+def _split_pattern(pattern: str) -> tuple[str, tuple[str, ...], str]:
+    first, *middle, last = pattern.split("*")
+    return first, tuple(filter(None, middle)), last
 
 
 DRILL_JOB_NAME: Final = "dkron-drill"

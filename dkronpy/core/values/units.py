@@ -149,7 +149,7 @@ def format_approximate_duration(seconds: float) -> str:
 # ---- Sizes as text, such as 512MB.
 
 _SIZE_PATTERN: Final = re.compile(
-    r"([0-9]{1,19}|[0-9]{1,15}(?:\.|,(?![0-9]{3}(?![0-9])))[0-9]{1,9})\s*([KMGT]?)(?:(?<=[KMGT])I?B?|B|BYTES?)?",
+    r"([0-9]{1,19}|[0-9]{1,15}(?:\.|,(?![0-9]{3}(?![0-9])))[0-9]{1,9})\s*+([KMGT]?)(?:(?<=[KMGT])I?B?|B|BYTES?)?",
     re.IGNORECASE | re.ASCII,
 )
 _SIZE_UNITS: Final = {"B": 1, "KB": 1 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}
