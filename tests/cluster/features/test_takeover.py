@@ -107,7 +107,7 @@ def test_jobs_with_dkrons_own_tags_run_or_stay_a_warning(server: Agent, witness:
     assert_soon(lambda: sorted(witness.lines()) == sorted(tags), 60, "the jobs have run")
     assert Mentions("job version: tag version … does not run") in server.logged().splitlines()
     assert "tags of Dkron's jobs port, version, so" in warnings(server)
-    server.change("port", tags={"node": "node1"})
+    server.job("port", "true")
     server.change("version", disabled=True)
     assert "Dkron" not in warnings(server)
 
