@@ -34,7 +34,7 @@ from dkronpy.api.jobs.secrets import check_secret_access
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import CalendarRecord, CalendarRevision
-from dkronpy.core.model.job import TIMING_FIELDS, Job
+from dkronpy.core.model.job import TIMING_FIELDS, Job, count_dependents
 from dkronpy.core.model.requests import ApplyRequest
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
@@ -142,10 +142,11 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         await self._context.streams.begin(request, response)
         separator = b"["
         problems: dict[ApplyAction, str] = {}
+        dependents = count_dependents(plan.job for batch in batches for plan in batch if not plan.problem)
         for batch in batches:
             writes = _choose_writes(batch, problems)
             if not body.dry_run:
-                await asyncio.gather(*(self._write(request, plan) for plan in writes))
+                await asyncio.gather(*(self._write(request, plan, dependents[plan.job.name]) for plan in writes))
             problems |= {plan.action: plan.problem for plan in batch if plan.problem}
             rows = [encode(self._describe(plan, exclusions, placements)) async for plan in cooperatively(batch)]
             await response.write(separator + b",".join(rows))
@@ -212,7 +213,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             with _noting_errors(plan), suppress(NameBusyError):
                 plan.notes = check_rename(self._context, request, plan.former_name, name)
 
-    async def _write(self, request: Request, plan: JobPlan) -> None:
+    async def _write(self, request: Request, plan: JobPlan, dependents: int) -> None:
         job = plan.job
         with _noting_errors(plan):
             if plan.former_name:
@@ -230,7 +231,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
                 sees = self._visibility_of(request).sees
                 await self._catalog.jobs.delete(job.name, by=author_of(request), expect=expect, can_see=sees)
             else:
-                await self._catalog.jobs.put(job, by=author_of(request), expect=expect)
+                await self._catalog.jobs.put(job, by=author_of(request), expect=expect, dependents=dependents)
 
     def _describe(self, plan: JobPlan, exclusions: Exclusions | None, placements: Placements) -> AppliedSchema:
         """Return the result for a job. With `exclusions`, include the next fires if its schedule changes."""

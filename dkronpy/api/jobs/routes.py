@@ -24,6 +24,7 @@ from dkronpy.api.base.schemas import JOB_FIELDS, describe_run
 from dkronpy.api.jobs.folders import JobFilters, folders_by
 from dkronpy.api.jobs.placement import refusal_warnings
 from dkronpy.api.jobs.validation import apply_job_patch, find_warnings, has_shadow_field, name_in, validate_job
+from dkronpy.api.old_clients import expects_refusal
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.parameter import build_trigger_env
@@ -273,10 +274,10 @@ class JobRoutes(ContextResource, tag="jobs"):
         notes: Notes = []
         try:
             job = validate(data)
-        except SpecError:
+        except SpecError as error:
             # Programs for Dkron send no conditional requests. The dashboard and the command line do, and they get
-            # errors instead of amendments.
-            if requests.is_conditional(request):
+            # errors instead of amendments, as do the clients from before there were amendments.
+            if requests.is_conditional(request) or expects_refusal(request, error):
                 raise
             job = validate(data, dkron_notes=notes)
         raise_refusals(scope.refusals(old, job))

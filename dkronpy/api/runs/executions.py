@@ -36,6 +36,7 @@ from dkronpy.api.base.query import (
 from dkronpy.api.base.requests import etag
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, decode_output, describe_execution, without_output
+from dkronpy.api.old_clients import is_client_before_0_3
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
@@ -187,6 +188,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
 
         skipped: Also lists fires that were skipped or missed, and runs that have not started yet (`queued`,
             `dispatched`)."""
+        skipped = skipped or is_client_before_0_3(request)
         return await self._list(request, filters, stored.value.name, started=not skipped)
 
     @route("GET /v1/executions", Permission.VIEW, errors=[404, 503])

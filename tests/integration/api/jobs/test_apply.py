@@ -53,6 +53,11 @@ async def test_only_writes_what_differs(node: ApiNode, api: TestClient) -> None:
     assert after["same"]["updated_at"] == before["same"]["updated_at"]
 
 
+async def test_a_new_parent_announces_the_dependents_that_follow(node: ApiNode, api: TestClient) -> None:
+    await applied(api, job("child", parent_job="parent"), job("parent"))
+    assert [edit.dependents for edit in await node.catalog.jobs.list_edits("parent")] == [1]
+
+
 async def test_parents_come_first(api: TestClient) -> None:
     rows = await applied(
         api, job("c", schedule="", parent_job="b"), job("b", schedule="", depends_on={"parents": ["a"]}), job("a")
