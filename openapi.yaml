@@ -7737,8 +7737,8 @@ components:
         status:
           type: string
           enum: [differs, unwatched, no_counterpart, waiting, green]
-          description: '`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler''s records
-            can''t be read.'
+          description: '`green`: the sides have agreed for long enough and on at least one fire, the job is unchanged there, and it works
+            here. `unwatched`: the old scheduler''s records can''t be read.'
         summary: {type: string, description: The status in a sentence.}
         difference:
           type: object
@@ -7748,12 +7748,13 @@ components:
             at: {type: string, format: date-time, description: 'The time of the fire here, or of a run that only the old scheduler had.'}
             kind:
               type: string
-              enum: [only_there, only_here, earlier, later, twice, missed, exit_code, output]
+              enum: [only_there, only_here, earlier, later, twice, missed, exit_code, output, definition, failure]
               description: '`earlier` and `later` say when the old scheduler ran it.'
             cause:
               type: string
               enum: [unknown, time_zone, clock_change, day, overlap, node_missing_here, node_missing_there, interval, spread, random_delay,
-                calendar, pause, disabled_here, down_here, down_there, schedule, gone, still_active, environment]
+                calendar, pause, disabled_here, down_here, down_there, schedule, gone, still_active, environment, changed_there, cannot_start,
+                fails_here]
               description: The likely cause.
             node: {type: string, description: 'The machine, if each has a scheduler of its own.'}
             offset_seconds: {type: number, nullable: true, description: How much later the old scheduler runs it; negative if earlier.}
@@ -7840,8 +7841,8 @@ components:
         status:
           type: string
           enum: [differs, unwatched, no_counterpart, waiting, green]
-          description: '`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler''s records
-            can''t be read.'
+          description: '`green`: the sides have agreed for long enough and on at least one fire, the job is unchanged there, and it works
+            here. `unwatched`: the old scheduler''s records can''t be read.'
         summary: {type: string, description: The status in a sentence.}
         difference:
           type: object
@@ -7851,12 +7852,13 @@ components:
             at: {type: string, format: date-time, description: 'The time of the fire here, or of a run that only the old scheduler had.'}
             kind:
               type: string
-              enum: [only_there, only_here, earlier, later, twice, missed, exit_code, output]
+              enum: [only_there, only_here, earlier, later, twice, missed, exit_code, output, definition, failure]
               description: '`earlier` and `later` say when the old scheduler ran it.'
             cause:
               type: string
               enum: [unknown, time_zone, clock_change, day, overlap, node_missing_here, node_missing_there, interval, spread, random_delay,
-                calendar, pause, disabled_here, down_here, down_there, schedule, gone, still_active, environment]
+                calendar, pause, disabled_here, down_here, down_there, schedule, gone, still_active, environment, changed_there, cannot_start,
+                fails_here]
               description: The likely cause.
             node: {type: string, description: 'The machine, if each has a scheduler of its own.'}
             offset_seconds: {type: number, nullable: true, description: How much later the old scheduler runs it; negative if earlier.}
@@ -8767,12 +8769,13 @@ components:
         at: {type: string, format: date-time, description: 'The time of the fire here, or of a run that only the old scheduler had.'}
         kind:
           type: string
-          enum: [only_there, only_here, earlier, later, twice, missed, exit_code, output]
+          enum: [only_there, only_here, earlier, later, twice, missed, exit_code, output, definition, failure]
           description: '`earlier` and `later` say when the old scheduler ran it.'
         cause:
           type: string
           enum: [unknown, time_zone, clock_change, day, overlap, node_missing_here, node_missing_there, interval, spread, random_delay,
-            calendar, pause, disabled_here, down_here, down_there, schedule, gone, still_active, environment]
+            calendar, pause, disabled_here, down_here, down_there, schedule, gone, still_active, environment, changed_there, cannot_start,
+            fails_here]
           description: The likely cause.
         node: {type: string, description: 'The machine, if each has a scheduler of its own.'}
         offset_seconds: {type: number, nullable: true, description: How much later the old scheduler runs it; negative if earlier.}

@@ -329,8 +329,9 @@ class Comparison(TypedDict):
 
     job: str
     status: str
-    """`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler's
-    records can't be read. Values: `differs`, `unwatched`, `no_counterpart`, `waiting`, `green`."""
+    """`green`: the sides have agreed for long enough and on at least one fire, the job is unchanged there, and it works
+    here. `unwatched`: the old scheduler's records can't be read. Values: `differs`, `unwatched`, `no_counterpart`,
+    `waiting`, `green`."""
     summary: str
     """The status in a sentence."""
     difference: dict[str, Any] | None
@@ -359,8 +360,9 @@ class ComparisonDetails(TypedDict):
 
     job: str
     status: str
-    """`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler's
-    records can't be read. Values: `differs`, `unwatched`, `no_counterpart`, `waiting`, `green`."""
+    """`green`: the sides have agreed for long enough and on at least one fire, the job is unchanged there, and it works
+    here. `unwatched`: the old scheduler's records can't be read. Values: `differs`, `unwatched`, `no_counterpart`,
+    `waiting`, `green`."""
     summary: str
     """The status in a sentence."""
     difference: dict[str, Any] | None

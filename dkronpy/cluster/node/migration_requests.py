@@ -16,6 +16,7 @@ from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import MIGRATION_REQUEST_TIMEOUT_SECONDS, MigrationRequestFailed
 from dkronpy.runner.child import run_child
+from dkronpy.runner.system.capabilities import may_change_users
 
 log = logging.getLogger(__name__)
 
@@ -79,7 +80,8 @@ class MigrationRequestHandler:
 
     async def _run_worker(self, request: bytes) -> bytes:
         """Return the worker's standard output, and log its standard error. Raises OSError."""
-        process = await run_child(WORKER_MODULE, stdin=request, stderr=asyncio.subprocess.PIPE)
+        flags = ["--changes-users"] if may_change_users() else []  # the worker doesn't inherit the capabilities
+        process = await run_child(WORKER_MODULE, *flags, stdin=request, stderr=asyncio.subprocess.PIPE)
         if stderr := process.stderr.decode(errors="replace").strip():
             level = logging.DEBUG if stderr == self._last_stderr else logging.ERROR
             log.log(level, "while asking an old scheduler: %s", stderr)

@@ -6,6 +6,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Generator
 from itertools import groupby
+from pathlib import Path
 from threading import Event
 from typing import Any
 from urllib.parse import urlencode
@@ -125,6 +126,33 @@ def test_a_job_that_runs_on_both_sides_raises_an_alarm(make_agent: Callable[...,
     if to_its_end:
         old.change("tick", disabled=True)
         until(lambda: not alarms(), 240, "the alarm ends")
+
+
+def test_a_job_only_moves_and_is_green_if_it_is_current_and_works(
+    make_agent: Callable[..., Agent], tmp_path: Path
+) -> None:
+    def cause() -> str | None:
+        new.call("POST", "/v1/comparisons/refresh")
+        return (new.get("/v1/jobs/tick/comparison")["difference"] or {}).get("cause")
+
+    old, new = make_agent("old").start(), make_agent("new").start()
+    program, load = tmp_path / "upload", ("import", "dkron", f"http://{HOST}:{old.port}", "--shadow", "--replace")
+    old.job("tick", "true", schedule="*/2 * * * * *")
+    dkron(new, *load)
+    old.job("after", str(program), schedule="", parent_job="tick")
+    assert "after runs after it there" in dkron(new, "cut-over", "tick", code=1)
+    assert cause() == "changed_there"
+
+    dkron(new, *load)
+    assert f"find the program {program}" in dkron(new, "cut-over", "tick", code=1)
+    assert cause() == "cannot_start"
+    assert not old.get("/v1/jobs/tick")["disabled"]
+
+    program.write_text("#!/bin/sh\nexit 3\n")
+    program.chmod(0o755)
+    dkron(new, "cut-over", "tick")
+    until(lambda: new.get("/v1/jobs/after")["status"] == "failed", 60, "the dependent has run here")
+    assert cause() == "fails_here"
 
 
 def test_a_cluster_is_not_its_own_old_scheduler(agent: Agent) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.schedule import parse
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
@@ -36,6 +37,7 @@ class TwoSides:
     own: dict[int, OwnFire] = field(default_factory=dict)
     results: dict[int, Sequence[OldRun]] = field(default_factory=dict)
     now: int = 0
+    states: dict[str, JobState] = field(default_factory=dict)
 
     @property
     def start(self) -> int:
@@ -78,7 +80,8 @@ class TwoSides:
         self.move = msgspec.structs.replace(self.move, cut=self.start + at)
 
     def assess(self, agreed_for: int = DAY) -> Assessment:
-        return assess(self.job, self.move, self.record, agreed_for, self.now)
+        states = {self.job.name: JobState(last_success=self.now), **self.states}
+        return assess(self.job, self.move, self.record, states, agreed_for, self.now)
 
     def differences(self) -> set[tuple[str, str]]:
         """Return the kinds and causes of the differences."""

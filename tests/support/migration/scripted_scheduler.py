@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from dkronpy.features.migration.cutover import __main__, driver_calls
-from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldRun
+from dkronpy.features.migration.model.migration import CutoverResult, Fingerprint, MigratingJob, Observation, OldRun
 from dkronpy.features.migration.sources.contract import SchedulerDriver
 
 
@@ -17,6 +17,9 @@ class ScriptedDriver(SchedulerDriver):
 
     def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return [Observation(each.job.name, each.since, 10**18, _runs(each)) for each in subjects]
+
+    def read_definitions(self, subjects: Sequence[MigratingJob]) -> list[dict[str, Fingerprint]]:
+        return [{} for _ in subjects]
 
     def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         raise NotImplementedError

@@ -28,7 +28,8 @@ from dkronpy.features.migration.compare import assessment
 from dkronpy.features.migration.model.comparison import ComparisonRecord
 from dkronpy.features.migration.model.migration import Observation
 from dkronpy.features.migration.store.comparisons import ComparisonStore
-from dkronpy.features.migration.store.migrations import get_migration, root_ancestors
+from dkronpy.features.migration.store.migrations import chain_of, get_migration, root_ancestors
+from dkronpy.storage.catalog.job_names import state_of
 
 _MAX_TIME_NS: Final = 2**63 - 1
 _MAX_NODE_CHARS: Final = 255
@@ -43,7 +44,7 @@ class _ObservationsRequest(msgspec.Struct, forbid_unknown_fields=True):
 _TIME_FIELDS: Final = ("since", "until", "runs.started", "runs.fire", "runs.finished")
 _LIMITS: Final[dict[str, JsonObject | None]] = {
     "observations": {"required": ["job", "since", "until"]},
-    "observations.problem": None,
+    **{f"observations.{field}": None for field in ("problem", "changed", "unrecorded", "obstacle")},
     **{f"observations.{field}": {"format": "int64", "minimum": 0} for field in _TIME_FIELDS},
     **{f"observations.{field}": {"maxLength": _MAX_NODE_CHARS} for field in ("node", "runs.node")},
 }
@@ -146,7 +147,9 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         assessments = dict.fromkeys(all_roots, assessment.NO_COUNTERPART)
         for name, job in all_roots.items():
             if (migration := get_migration(self._mirror, name)) is not None:
-                assessments[name] = assessment.assess(job, migration, records.get(name), agreed_for, now)
+                moved = (step.name for step in chain_of(self._mirror, job) if get_migration(self._mirror, step.name))
+                states = {step: state_of(self._mirror, step) for step in sorted(moved)}
+                assessments[name] = assessment.assess(job, migration, records.get(name), states, agreed_for, now)
         for job in jobs:
             if job.parents:
                 assessments[job.name] = assessment.assess_dependent(assessments[root.name] for root in roots[job.name])

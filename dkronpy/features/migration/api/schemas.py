@@ -78,8 +78,8 @@ class ComparisonSchema(msgspec.Struct, frozen=True):
 
     job: str
     status: Annotated[str, one_of(*ComparisonStatus)]
-    """`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler's
-    records can't be read."""
+    """`green`: the sides have agreed for long enough and on at least one fire, the job is unchanged there, and it works
+    here. `unwatched`: the old scheduler's records can't be read."""
     summary: str
     """The status in a sentence."""
     difference: MismatchSchema | None

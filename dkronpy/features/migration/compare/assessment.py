@@ -5,13 +5,15 @@ comes from polling the node on that machine, or from an uploaded log file (`copi
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.values.units import HOUR, SECOND, DurationNs, TimeNs, format_approximate_duration
+from dkronpy.features.migration.compare import readiness
 from dkronpy.features.migration.compare.causes import MAX_ZONE_OFFSET_NS
 from dkronpy.features.migration.compare.matching import classify_unmatched
 from dkronpy.features.migration.compare.merging import MAX_MACHINES
@@ -80,9 +82,15 @@ def assess_dependent(parents: Iterable[Assessment]) -> Assessment:
 
 
 def assess(
-    job: Job, migration: Migration, record: model.ComparisonRecord | None, agreed_for: DurationNs, now: TimeNs
+    job: Job,
+    migration: Migration,
+    record: model.ComparisonRecord | None,
+    states: Mapping[str, JobState],
+    agreed_for: DurationNs,
+    now: TimeNs,
 ) -> Assessment:
-    """Return the assessment of a job without parents. The sides must agree for the duration `agreed_for`."""
+    """Return the assessment of a job without parents. `states` are those of the job and of the dependents that move
+    with it. The sides must agree for the duration `agreed_for`."""
     if record is None or not record.lanes:
         if now - migration.since > HOUR:
             return Assessment(ComparisonStatus.UNWATCHED, _NOT_POLLED_MESSAGE)
@@ -110,6 +118,10 @@ def assess(
     problem = _find_problem(job, migration, record, len(stand_ins), current, now)
     if mismatch is None and not problem and not _is_cut_over(job, migration):
         mismatch = _compare_machines(current, _unobserved_nodes(job, migration, record, current), len(stand_ins))
+    if mismatch is None or mismatch.kind not in _SEVERE_KINDS:
+        mismatch = readiness.find_blocker(job, record, now) or mismatch
+    if mismatch is None and _is_cut_over(job, migration):
+        mismatch = readiness.find_failure(job, states, migration.cut)
     if mismatch is not None:
         status = ComparisonStatus.DIFFERS
         summary = describe_mismatch(mismatch)
@@ -123,10 +135,16 @@ def assess(
     elif agreed < agreed_for:
         status = ComparisonStatus.WAITING
         summary = f"Has agreed for {_format_span(agreed)} of {_format_span(agreed_for)}."
+    elif _is_cut_over(job, migration) and (
+        doubt := readiness.describe_doubt(job, states, migration.cut, agreed_for, now)
+    ):
+        status = ComparisonStatus.WAITING
+        summary = doubt
     else:
         status = ComparisonStatus.GREEN
         summary = f"Has agreed for {_format_span(agreed)}."
-    if runs_nowhere(job, migration, record):
+    is_changed = mismatch is not None and mismatch.kind is model.MismatchKind.DEFINITION  # perhaps disabled there
+    if runs_nowhere(job, migration, record) and not is_changed:
         status = ComparisonStatus.DIFFERS
         summary = _RUNS_NOWHERE_MESSAGE
     counts = sum_counts(machines.values(), migration.cut)

@@ -21,7 +21,7 @@ MAX_MISMATCHES: Final = 200
 MAX_MACHINES: Final = 200
 MAX_RECORD_LAG_NS: Final = HOUR // 4
 """How far a record in the store may be behind while nothing happens."""
-_MAX_TEXT_CHARS: Final = 300
+_MAX_TEXT_CHARS: Final = 400
 
 
 def accept_observation(record: ComparisonRecord, observation: Observation, now: TimeNs, *, from_file: bool) -> bool:
@@ -33,12 +33,16 @@ def accept_observation(record: ComparisonRecord, observation: Observation, now: 
     if machine is None and len(record.lanes) >= MAX_MACHINES:
         record.crowded = True
         return False
+    if not from_file:
+        record.obstacle = observation.obstacle[:_MAX_TEXT_CHARS]
     if machine is not None and machine.copied and (observation.problem or observation.absent):
         return False
     if machine is None or (from_file and not machine.present):
         machine = record.lanes[observation.node] = MachineComparison(record.since)
         record.mismatches = [mismatch for mismatch in record.mismatches if mismatch.node != observation.node]
     machine.looked = now
+    if not from_file:
+        machine.changed = observation.changed[:_MAX_TEXT_CHARS]
     if observation.problem:
         machine.problem = observation.problem[:_MAX_TEXT_CHARS]
         return False

@@ -16,6 +16,8 @@ _KIND_MESSAGES: Final = {
     MismatchKind.MISSED: "RAN NOWHERE",
     MismatchKind.EXIT_CODE: "Another result ({detail})",
     MismatchKind.OUTPUT: "Another output",
+    MismatchKind.DEFINITION: "Not as imported",
+    MismatchKind.FAILURE: "Doesn't work here",
 }
 _CAUSE_MESSAGES: Final = {
     MismatchCause.UNKNOWN: "the cause is unknown; compare the schedules, and see the old scheduler's log",
@@ -40,6 +42,9 @@ _CAUSE_MESSAGES: Final = {
     MismatchCause.GONE: "the old scheduler{nodes} doesn't have the job any more; import it again, or delete it here",
     MismatchCause.STILL_ACTIVE: "the old scheduler still runs the job; stop it there now, or give it back",
     MismatchCause.ENVIRONMENT: "the command behaves differently here; compare its user, directory and environment",
+    MismatchCause.CHANGED_THERE: "{detail}",
+    MismatchCause.CANNOT_START: "{detail}. Until it can start, a cutover is refused",
+    MismatchCause.FAILS_HERE: "{detail}; mend it, or return it with dkron give-back",
 }
 REMARK_MESSAGES: Final = {
     ComparisonRemark.INTERVAL: "The intervals are equal, but count from different starts.",

@@ -10,9 +10,11 @@ import sys
 import threading
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.messages import MIGRATION_REQUEST_TIMEOUT_SECONDS
 from dkronpy.features.migration.cutover.driver_calls import handle_request
+from dkronpy.features.migration.cutover.start_checks import check_starts
 from dkronpy.features.migration.model.migration import DriverRequest
 
 
@@ -21,7 +23,8 @@ def main() -> None:
         os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # what a driver's programs print belongs in the log
         threading.Thread(target=_end_with_agent, args=[os.dup(output.fileno())], daemon=True).start()
         request = msgspec.json.decode(sys.stdin.buffer.read(), type=DriverRequest)
-        output.write(msgspec.json.encode(handle_request(request)))
+        obstacles = check_starts(request.starts, request.env, runner_changes_users="--changes-users" in sys.argv)
+        output.write(msgspec.json.encode(replace(handle_request(request), obstacles=obstacles)))
 
 
 def _end_with_agent(output: int) -> None:

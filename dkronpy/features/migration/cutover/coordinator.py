@@ -12,7 +12,12 @@ from typing import Any, Final, NamedTuple
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, with_limits
-from dkronpy.features.migration.cutover.driver_client import SendDriverRequest, nodes_to_ask
+from dkronpy.features.migration.cutover.driver_client import (
+    SendDriverRequest,
+    build_subject,
+    find_obstacles,
+    nodes_to_ask,
+)
 from dkronpy.features.migration.kinds import MIGRATIONS
 from dkronpy.features.migration.model import cutover_rules
 from dkronpy.features.migration.model import migration as model
@@ -115,7 +120,7 @@ class CutoverCoordinator:
             await _try_write(self._writer.record_wait_reason(job, wait_reason))
         else:
             operation = model.DriverOperation.CHECK_STOP if job.shadow else model.DriverOperation.CHECK_RESUME
-            return _Batch(operation, tuple(nodes)), model.MigratingJob(job, migration.counterpart, self._now())
+            return _Batch(operation, tuple(nodes)), build_subject(mirror, job, migration.counterpart, self._now())
         return None
 
     async def _prepare_cutover(self, job: Job, migration: model.Migration) -> tuple[_Batch, model.MigratingJob] | None:
@@ -129,7 +134,7 @@ class CutoverCoordinator:
             await _try_write(self._writer.record_wait_reason(job, "its last run here is still in flight"))
             return None
         operation = model.DriverOperation.STOP if job.shadow else model.DriverOperation.RESUME
-        return _Batch(operation, migration.switch.nodes), model.MigratingJob(job, migration.counterpart, since)
+        return _Batch(operation, migration.switch.nodes), build_subject(self._mirror, job, migration.counterpart, since)
 
     def _has_run_in_flight(self, name: str) -> bool:
         return any(True for _ in unfinished_executions(self._mirror, name))
@@ -158,9 +163,15 @@ class CutoverCoordinator:
         try:
             requests = (model.DriverRequest(batch.operation, tuple(subjects), node) for node in batch.nodes)
             results: dict[str, dict[str, model.CutoverResult]] = {subject.job.name: {} for subject in subjects}
-            for node, response in zip(batch.nodes, await asyncio.gather(*map(self._send, requests)), strict=True):
+            checked = [each.job for each in subjects if batch.operation is model.DriverOperation.CHECK_STOP]
+            responses, obstacles = await asyncio.gather(
+                asyncio.gather(*map(self._send, requests)),
+                find_obstacles(self._mirror, self._send, self._members(), checked),
+            )
+            for node, response in zip(batch.nodes, responses, strict=True):
                 for result in response.switched:
                     results[result.job][node] = result
+            results |= {name: {"": model.CutoverResult(name, refused=reason)} for name, reason in obstacles.items()}
             ended = await asyncio.gather(
                 *(self._apply_results(batch.operation, each, results[each.job.name]) for each in subjects)
             )

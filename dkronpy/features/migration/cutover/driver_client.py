@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, TypeAlias
@@ -11,9 +12,14 @@ from msgspec.structs import replace
 
 from dkronpy.cluster.leader import migration_requests
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.planner.placement.targeting import capable_members, expected_members
+from dkronpy.core.model.nodes.member import Member, with_limits
+from dkronpy.core.options.shell import SHELL_DESCRIPTION
+from dkronpy.core.planner.placement.targeting import capable_members, expected_members, matching_node_names
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.model import migration as model
+from dkronpy.features.migration.store.migrations import chain_of, get_migration
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.util.plain_text import join_names
 
 SendDriverRequest: TypeAlias = Callable[[model.DriverRequest], Awaitable[model.DriverResponse]]
 """Sends a request to its node ("" means this server). Failures are reported in the response, not raised."""
@@ -35,6 +41,51 @@ def nodes_to_ask(job: Job, counterpart: model.Counterpart, members: Sequence[Mem
     return [member.name for member in sorted(tagged, key=lambda member: not member.is_alive)[:1]]
 
 
+def build_subject(mirror: Mirror, job: Job, counterpart: model.Counterpart, since: TimeNs) -> model.MigratingJob:
+    """Return a job for a request, with the dependents that its old scheduler should have."""
+    dependents: list[model.MigratingJob] = []
+    for step in chain_of(mirror, job) if counterpart.scheduler is model.OldScheduler.DKRON else ():
+        migration = get_migration(mirror, step.name)
+        if migration is not None and migration.counterpart.place == counterpart.place:
+            old_job = migration.counterpart
+        else:  # a user may have copied it
+            old_job = model.Counterpart(counterpart.scheduler, step.name)
+        if step.name != job.name:
+            dependents.append(model.MigratingJob(step, old_job, since))
+    return model.MigratingJob(job, counterpart, since, tuple(sorted(dependents, key=lambda each: each.job.name)))
+
+
+async def find_obstacles(
+    mirror: Mirror, send: SendDriverRequest, members: Sequence[Member], jobs: Sequence[Job]
+) -> dict[str, str]:
+    """Return why these jobs or their dependents could not start here, by the jobs' names. Each node that would run one
+    is asked. A node that doesn't answer is no obstacle."""
+    chains = {job.name: sorted(chain_of(mirror, job), key=lambda step: step.name) for job in jobs}
+    usable = [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
+    by_node: dict[str, list[Job]] = {}
+    for step in {step.name: step for chain in chains.values() for step in chain}.values():
+        if step.shadow and not step.disabled and step.executor == SHELL_DESCRIPTION.name:
+            for node in matching_node_names(step.tags, capable_members(step, usable)):
+                by_node.setdefault(node, []).append(step)
+            await asyncio.sleep(0)  # with thousands of jobs, this loop would delay scheduling
+    env = {} if mirror.settings is None else mirror.settings.value.env
+    nodes = sorted(by_node)
+    requests = (
+        model.DriverRequest(model.DriverOperation.OBSERVE, (), node, tuple(by_node[node]), env) for node in nodes
+    )
+    found: dict[str, dict[str, str]] = {}
+    for node, response in zip(nodes, await asyncio.gather(*map(send, requests)), strict=True):
+        for name, reason in response.obstacles.items():
+            found.setdefault(name, {})[node] = reason
+    obstacles: dict[str, str] = {}
+    for name, chain in chains.items():
+        if failing := next((step.name for step in chain if step.name in found), ""):
+            what = "it" if failing == name else f"its dependent {failing}"
+            where = join_names(list(found[failing]), 1)
+            obstacles[name] = f"{what} can't start on {where}: {next(iter(found[failing].values()))}"
+    return obstacles
+
+
 class DriverClient:
     """Sends requests over the nodes' connections to the leader."""
 
@@ -48,9 +99,8 @@ class DriverClient:
         if request.errand is not model.DriverOperation.OBSERVE:
             return response
         pairs = zip(request.subjects, response.observations, strict=True)
-        return model.DriverResponse(
-            tuple(_with_node_name(observed, subject, request.node) for subject, observed in pairs)
-        )
+        named = tuple(_with_node_name(observed, subject, request.node) for subject, observed in pairs)
+        return replace(response, observations=named)
 
     async def _send_in_parts(self, request: model.DriverRequest) -> model.DriverResponse:
         data = msgspec.json.encode(request)

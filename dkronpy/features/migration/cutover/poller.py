@@ -10,10 +10,17 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from msgspec.structs import replace
+
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import DAY, TimeNs
-from dkronpy.features.migration.cutover.driver_client import SendDriverRequest, nodes_to_ask
+from dkronpy.features.migration.cutover.driver_client import (
+    SendDriverRequest,
+    build_subject,
+    find_obstacles,
+    nodes_to_ask,
+)
 from dkronpy.features.migration.kinds import MIGRATIONS
 from dkronpy.features.migration.model import migration as model
 from dkronpy.features.migration.store.comparisons import ComparisonStore
@@ -63,6 +70,9 @@ class OldSchedulerPoller:
         self._slots = asyncio.Semaphore(MAX_CONCURRENT_NODES)
         self._pending_nodes: set[str] = set()
         self._unstored: list[tuple[model.MigratingJob, model.Observation]] = []
+        self._obstacles: dict[str, str] = {}
+        """Why shadows could not start here at the newest check."""
+        self._start_check: asyncio.Task[None] | None = None
         self._has_loaded = False
         """Whether the comparisons that earlier leaders have stored are loaded."""
         self._failures = FirstFailureLogger(log)
@@ -106,8 +116,9 @@ class OldSchedulerPoller:
             idle_nodes = subjects.keys() - self._pending_nodes
             tasks = [group.create_task(self._observe(node, subjects[node])) for node in idle_nodes]
             self._pending_nodes.update(subjects)
-            if tasks:
-                await asyncio.wait(tasks, timeout=POLL_TIMEOUT_SECONDS)
+            if self._start_check is None or self._start_check.done():
+                self._start_check = group.create_task(self._check_starts())
+            await asyncio.wait([*tasks, self._start_check], timeout=POLL_TIMEOUT_SECONDS)
             late = sorted(node or "the leader" for node in self._pending_nodes)
             await self._store()
         except (StoreError, HistoryError) as error:
@@ -134,7 +145,7 @@ class OldSchedulerPoller:
         since = await self.comparisons.read_observation_starts()
         members = self.members()
         for job, migration in watched:
-            subject = model.MigratingJob(job, migration.counterpart, since.get(job.name, migration.since))
+            subject = build_subject(self.mirror, job, migration.counterpart, since.get(job.name, migration.since))
             nodes = nodes_to_ask(job, migration.counterpart, members)
             for node in dict.fromkeys(nodes):
                 by_node.setdefault(node, []).append(subject)
@@ -143,9 +154,16 @@ class OldSchedulerPoller:
             await asyncio.sleep(0)  # with thousands of jobs, this loop would delay scheduling
         return by_node
 
-    async def _observe(self, node: str, subjects: Sequence[model.MigratingJob]) -> None:
+    async def _check_starts(self) -> None:
+        shadows = [job for job, _ in migrating_jobs(self.mirror) if job.shadow and not job.parents]
+        self._obstacles = await find_obstacles(self.mirror, self._send_in_turn, self.members(), shadows)
+
+    async def _send_in_turn(self, request: model.DriverRequest) -> model.DriverResponse:
         async with self._slots:
-            response = await self.send(model.DriverRequest(model.DriverOperation.OBSERVE, tuple(subjects), node))
+            return await self.send(request)
+
+    async def _observe(self, node: str, subjects: Sequence[model.MigratingJob]) -> None:
+        response = await self._send_in_turn(model.DriverRequest(model.DriverOperation.OBSERVE, tuple(subjects), node))
         self._unstored += zip(subjects, response.observations, strict=True)
         self._pending_nodes.remove(node)
 
@@ -157,4 +175,10 @@ class OldSchedulerPoller:
         counterparts = {job.name: migration.counterpart for job, migration in migrating_jobs(self.mirror)}
         observations = [each for subject, each in unstored if counterparts.get(subject.job.name) == subject.counterpart]
         if observations:
-            await self.comparisons.add(observations)
+            await self.comparisons.add(
+                [replace(each, obstacle=self._obstacles.get(each.job, "")) for each in observations]
+            )
+        for subject, observation in unstored:
+            for each in (subject, *subject.dependents):
+                if current := observation.unrecorded.get(each.job.name):
+                    await self.comparisons.complete_definition(each.job.name, each.counterpart, current)

@@ -29,6 +29,10 @@ class MismatchKind(StrEnum):
     """After a cutover, neither side ran the fire."""
     EXIT_CODE = "exit_code"
     OUTPUT = "output"
+    DEFINITION = "definition"
+    """The job's definition in the old scheduler is not the one that was imported."""
+    FAILURE = "failure"
+    """The job doesn't work here."""
 
 
 class MismatchCause(StrEnum):
@@ -58,10 +62,16 @@ class MismatchCause(StrEnum):
     """The old scheduler still runs the job after the cutover."""
     ENVIRONMENT = "environment"
     """The command has another result here."""
+    CHANGED_THERE = "changed_there"
+    CANNOT_START = "cannot_start"
+    """A node lacks the job's user, directory or program."""
+    FAILS_HERE = "fails_here"
+    """The newest run after the cutover has failed."""
 
 
 class Mismatch(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A difference at a fire here, or at a run that only the old scheduler had."""
+    """A difference at a fire here, or at a run that only the old scheduler had. The kinds `DEFINITION` and `FAILURE`
+    must not be stored, because releases up to 0.3.0 can't read them."""
 
     at: TimeNs
     kind: MismatchKind
@@ -183,6 +193,8 @@ class MachineComparison(msgspec.Struct, omit_defaults=True):
     looked: TimeNs = 0
     """The time of the last observation, even if it reported a problem."""
     problem: str = ""
+    changed: str = ""
+    """What had changed in the job's definition at the last poll."""
     timezone: str = ""
     absent: bool = False
     """Whether the old scheduler lacked the job at the last observation."""
@@ -257,5 +269,7 @@ class ComparisonRecord(msgspec.Struct, omit_defaults=True):
     """The end of the newest output there."""
     outputs: OutputPair | None = None
     """The newest outputs that were not the same."""
+    obstacle: str = ""
+    """Why a node here could not start the job or one of its dependents at the last poll."""
     crowded: bool = False
     """Whether there are more machines than the record has room for."""

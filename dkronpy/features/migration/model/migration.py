@@ -140,6 +140,12 @@ class Observation(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Why the scheduler's records can't be read, and what helps."""
     stopped: bool = False
     """Whether this scheduler has the job, but doesn't run it any more."""
+    changed: str = ""
+    """What has changed in the job's definition there since its import, and what helps."""
+    unrecorded: dict[str, Fingerprint] = {}
+    """The fingerprints of the job and its dependents, if their counterparts lack parts of them."""
+    obstacle: str = ""
+    """Why a node here can't start the job or one of its dependents. The leader adds this."""
 
     def on_node(self, node: str) -> Observation:
         """Return the observation and its runs under this name for their machine."""
@@ -184,6 +190,11 @@ class DriverRequest(msgspec.Struct, frozen=True):
     errand: DriverOperation
     subjects: tuple[MigratingJob, ...]
     node: str = ""
+    starts: tuple[Job, ...] = ()
+    """The jobs for which the node checks whether it could start them. Releases up to 0.3.0 ignore this field, whereas
+    they would fail on a new operation."""
+    env: dict[str, str] = {}
+    """The variables that the servers give to these jobs."""
 
 
 class CutoverResult(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -207,6 +218,8 @@ class DriverResponse(msgspec.Struct, frozen=True, omit_defaults=True):
 
     observations: tuple[Observation, ...] = ()
     switched: tuple[CutoverResult, ...] = ()
+    obstacles: dict[str, str] = {}
+    """Why jobs among the request's `starts` can't start, by their names."""
 
 
 def build_failure_response(request: DriverRequest, reason: str, *, refused: bool = False) -> DriverResponse:

@@ -9,7 +9,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from importlib import import_module
 
-from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldScheduler
+from dkronpy.features.migration.model.migration import (
+    CutoverResult,
+    Fingerprint,
+    MigratingJob,
+    Observation,
+    OldScheduler,
+)
 
 
 class SchedulerDriver(ABC):
@@ -19,6 +25,12 @@ class SchedulerDriver(ABC):
     @abstractmethod
     def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         """Return the runs that each job's counterpart has started after the subject's `since`."""
+
+    @abstractmethod
+    def read_definitions(self, subjects: Sequence[MigratingJob]) -> list[dict[str, Fingerprint]]:
+        """Return the fingerprints of each counterpart and of its dependents, by their names in the old scheduler. They
+        must equal those of an import, and say whether the job is stopped. Return none for a counterpart that is missing
+        or can't be read; the other methods report that."""
 
     @abstractmethod
     def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:

@@ -13,6 +13,8 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
 from dkronpy.core.planner.timing.backlog import find_undecided_ranges, split_by_definition
@@ -23,7 +25,14 @@ from dkronpy.features.migration.compare.results import OwnResults
 from dkronpy.features.migration.compare.rules import MatchRules, collect_own_fires
 from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
 from dkronpy.features.migration.model.comparison import ComparisonRecord
-from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS, Migration, Observation, OldRun
+from dkronpy.features.migration.model.migration import (
+    OUTPUT_TAIL_CHARS,
+    Counterpart,
+    Fingerprint,
+    Migration,
+    Observation,
+    OldRun,
+)
 from dkronpy.features.migration.store.migrations import get_migration, migrating_jobs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
@@ -105,6 +114,17 @@ class ComparisonStore(Writer):
                 await self._read([name for name in batch if name not in self._cache])
                 while not await self._add(batch, from_file=from_file):
                     await self._read(list(batch))
+
+    async def complete_definition(self, name: str, counterpart: Counterpart, current: Fingerprint) -> None:
+        """Add the parts of the old job's definition that its import has not recorded, unless the job's counterpart has
+        been replaced."""
+        complete = replace(counterpart, definition=current | counterpart.definition)
+
+        def make(old: Migration | None) -> Migration | None:
+            return replace(old, counterpart=complete) if old is not None and old.counterpart == counterpart else old
+
+        if make(migration := get_migration(self._mirror, name)) != migration:
+            await self._update(MIGRATIONS, name, make)
 
     # ---- The store.
 

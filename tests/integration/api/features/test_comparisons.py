@@ -76,6 +76,20 @@ async def test_a_job_that_agrees_for_long_enough_is_green(api: TestClient, node:
     assert await node.comparisons.read_observation_starts() == {"a": end}
 
 
+async def test_a_counterpart_keeps_the_parts_of_its_definition_that_were_seen_first(
+    api: TestClient, node: ApiNode
+) -> None:
+    def stored() -> Counterpart:
+        return node.mirror.table(MIGRATIONS)["a"].value.counterpart
+
+    await shadow(api, node)
+    await node.comparisons.complete_definition("a", CRON, {"variables": "1"})
+    await node.comparisons.complete_definition("a", stored(), {"variables": "2", "disabled": "3"})
+    await node.comparisons.complete_definition("a", CRON, {"schedule": "of a replaced counterpart"})
+    assert stored().definition == {"variables": "1", "disabled": "3"}
+    assert await node.comparisons.read_observation_starts() == {"a": NOW}
+
+
 async def counts(api: TestClient, name: str = "a") -> dict[str, int]:
     return {kind: count for kind, count in (await get(api, f"/v1/jobs/{name}/comparison"))["counts"].items() if count}
 

@@ -126,7 +126,7 @@ class Beside(World):
                 )
 
     def assessed(self, name: str) -> Assessment:
-        return assess(self.store.jobs[name], self.moves[name], self.records[name], HOUR, self.now)
+        return assess(self.store.jobs[name], self.moves[name], self.records[name], self.store.states, HOUR, self.now)
 
     def switch(self, names: Sequence[str], *, active: bool, outage: int) -> None:
         """Switch jobs. The leader dies after the driver has switched half of them, and before it gets the answer."""

@@ -16,10 +16,12 @@ from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
-from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldRun
+from dkronpy.features.migration.model.definitions import DISABLED, fingerprint
+from dkronpy.features.migration.model.migration import CutoverResult, Fingerprint, MigratingJob, Observation, OldRun
 from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.cron import crontabs, logs
 from dkronpy.features.migration.sources.cron.cutover import CronCutover
+from dkronpy.features.migration.sources.cron.importer import fingerprint_entry
 from dkronpy.features.migration.sources.cron.runs import CronLine, LoggedRuns
 from dkronpy.features.migration.sources.cron.writing import CrontabUnreadableError
 from dkronpy.runner.system.process import list_processes
@@ -39,6 +41,10 @@ class CronDriver(SchedulerDriver):
 
     def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return _LocalCron(self._root, self._clock(), subjects).observe(subjects)
+
+    def read_definitions(self, subjects: Sequence[MigratingJob]) -> list[dict[str, Fingerprint]]:
+        machine = _LocalCron(self._root, self._clock(), subjects)
+        return [machine.read_definition(subject, subjects) for subject in subjects]
 
     def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         timezone = timezone or local_zone()
@@ -81,6 +87,16 @@ class _LocalCron:
         self._root = root
         self._now = now
         self.crontabs = crontabs.MachineCrontabs(root, subjects)
+
+    def read_definition(self, subject: MigratingJob, all_subjects: Sequence[MigratingJob]) -> dict[str, Fingerprint]:
+        try:
+            located = self._find_line(subject, all_subjects)
+        except CrontabUnreadableError:
+            return {}
+        if located is None:
+            return {}
+        state = fingerprint({DISABLED: bool(located.entry.cut_over_job)})
+        return {subject.counterpart.name: fingerprint_entry(located.entry) | state}
 
     # ---- Past runs.
 

@@ -10,10 +10,11 @@ from typing import Final, TypeVar
 from dkronpy.client.values import ClientError, Refused, Unreachable, Untrusted
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.importer.dump import dump_from_documents, parse_executions
-from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation
+from dkronpy.features.migration.model.migration import CutoverResult, Fingerprint, MigratingJob, Observation
 from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.dkron.api import OldClusterClient
 from dkronpy.features.migration.sources.dkron.cutover import DkronCutover
+from dkronpy.features.migration.sources.dkron.definitions import fingerprint_job, with_dependents
 from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job
 from dkronpy.features.migration.sources.dkron.readers import parse_json, token_advice
 from dkronpy.features.migration.sources.dkron.runs import collect_runs, read_time_field
@@ -24,12 +25,15 @@ _MAX_START_DELAY_NS: Final = 60 * SECOND
 """How late dkronpy may start a run without recording it as waiting. This margin also covers the time that a user needs
 to save the executions of all jobs in a file."""
 
-_Result = TypeVar("_Result", Observation, CutoverResult)
+_Result = TypeVar("_Result")
 
 
 class DkronDriver(SchedulerDriver):
     def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return _by_cluster(subjects, _observe, lambda name, reason, _: Observation(name, problem=reason))
+
+    def read_definitions(self, subjects: Sequence[MigratingJob]) -> list[dict[str, Fingerprint]]:
+        return _by_cluster(subjects, _read_definitions, lambda *_: {})
 
     def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         try:
@@ -75,7 +79,7 @@ def _by_cluster(
         group = [subject for subject in subjects if subject.counterpart.place == url]
         try:
             with closing(OldClusterClient(url, [subject.job for subject in group])) as cluster:
-                results |= {result.job: result for result in operation(cluster, group)}
+                results.update(zip((subject.job.name for subject in group), operation(cluster, group), strict=True))
         except (ClientError, ValueError) as error:
             for subject in group:
                 results[subject.job.name] = on_failure(subject.job.name, *_explain_error(url, error))
@@ -93,6 +97,18 @@ def _explain_error(url: str, error: Exception) -> tuple[str, bool]:
             return str(error), isinstance(error, Untrusted)
         case _:
             return str(error), True
+
+
+def _read_definitions(cluster: OldClusterClient, subjects: Sequence[MigratingJob]) -> list[dict[str, Fingerprint]]:
+    jobs = cluster.read_jobs()
+    definitions: list[dict[str, Fingerprint]] = []
+    for subject in subjects:
+        old_job = jobs.get(subject.counterpart.name)
+        chain = [] if old_job is None else with_dependents(old_job, jobs)
+        # A job that runs after the subject here may have another parent there, or none.
+        chain += [jobs[each.counterpart.name] for each in subject.dependents if each.counterpart.name in jobs]
+        definitions.append({job["name"]: fingerprint_job(job) for job in chain})
+    return definitions
 
 
 def _observe(cluster: OldClusterClient, subjects: Sequence[MigratingJob]) -> list[Observation]:

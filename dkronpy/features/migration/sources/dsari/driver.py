@@ -22,9 +22,9 @@ from dkronpy.features.dsari.config import parse_config
 from dkronpy.features.dsari.config_files import read_config_files
 from dkronpy.features.dsari.values import DsariConfigError
 from dkronpy.features.migration.model import migration as model
-from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldRun
+from dkronpy.features.migration.model.migration import CutoverResult, Fingerprint, MigratingJob, Observation, OldRun
 from dkronpy.features.migration.sources.contract import SchedulerDriver
-from dkronpy.features.migration.sources.dsari.importer import find_data_location
+from dkronpy.features.migration.sources.dsari.importer import find_data_location, fingerprint_dsari_job
 from dkronpy.features.migration.sources.dsari.runs import RUN_COLUMNS, DsariRun, DsariRunIndex, read_rows
 from dkronpy.features.migration.sources.dsari.transfer import DsariOutputError, output_tail
 
@@ -42,6 +42,14 @@ class DsariDriver(SchedulerDriver):
             directories[subject.counterpart.place].append(subject)
         by_job = {each.job: each for location, group in directories.items() for each in _observe(Path(location), group)}
         return [by_job[subject.job.name] for subject in subjects]
+
+    def read_definitions(self, subjects: Sequence[MigratingJob]) -> list[dict[str, Fingerprint]]:
+        found: dict[tuple[str, str], dict[str, Fingerprint]] = {}
+        for place in {subject.counterpart.place for subject in subjects}:
+            with suppress(DsariConfigError, OSError):
+                config = parse_config(read_config_files(Path(place)))
+                found |= {(place, job.name): {job.name: fingerprint_dsari_job(job, config)} for job in config.jobs}
+        return [found.get((subject.counterpart.place, subject.counterpart.name), {}) for subject in subjects]
 
     def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         fix = "name a copy of dsari.sqlite3 from dsari's data directory"

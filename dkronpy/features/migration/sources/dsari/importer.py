@@ -17,14 +17,15 @@ from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.hashing import weekday_change_note
 from dkronpy.core.schedule.zone_names import have_same_offsets
 from dkronpy.core.schedule.zones import default_zone
-from dkronpy.features.dsari.config import parse_config
+from dkronpy.features.dsari.config import DsariConfig, DsariJob, parse_config
 from dkronpy.features.dsari.config_files import default_directory, read_config_files
 from dkronpy.features.dsari.jobs import DsariJobDocument, convert_jobs
 from dkronpy.features.dsari.values import DsariProblem
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.imported_job import ImportedJob
-from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
+from dkronpy.features.migration.model.definitions import fingerprint
+from dkronpy.features.migration.model.migration import Counterpart, Fingerprint, OldScheduler
 from dkronpy.features.migration.sources.dsari.runs import RunCount
 from dkronpy.util.net.hosts import join_host_port
 
@@ -143,9 +144,28 @@ def read_dsari(directory: Path, tags: Mapping[str, str], stored: Iterable[Mappin
     converted = convert_jobs(config, [parse_job(job) for job in stored if job["hash"] == HashMethod.DSARI])
     names = {job.original: job.name for job in converted}
     path = str(directory.absolute())
-    old_jobs = {job.name: Counterpart(OldScheduler.DSARI, job.name, path, schedule=job.schedule) for job in config.jobs}
+    old_jobs = {
+        job.name: Counterpart(
+            OldScheduler.DSARI, job.name, path, schedule=job.schedule, definition=fingerprint_dsari_job(job, config)
+        )
+        for job in config.jobs
+    }
     jobs = [dataclasses.replace(_convert_job(job, tags), counterpart=old_jobs[job.original]) for job in converted]
     return DsariImport(merged.values, jobs, names, config.groups, config.warnings)
+
+
+def fingerprint_dsari_job(job: DsariJob, config: DsariConfig) -> Fingerprint:
+    """Return the fingerprint of what decides how a job runs."""
+    parts = {
+        "command": [job.command, job.append_run],
+        "schedule_timezone": job.timezone,
+        "environment": [{**config.environment, **job.environment}, job.job_group, job.jenkins],
+        "max_execution": [job.max_execution, job.grace],
+        "concurrency": [job.concurrent, {group: config.groups.get(group) for group in job.groups}],
+        "dkronpy": {**config.extra, **job.extra},
+    }
+    # Users remove the schedule for a cutover, so that is no change.
+    return fingerprint({**parts, "schedule": job.schedule} if job.schedule else parts)
 
 
 def assign_job_names(names_with_runs: Iterable[str], configured: Mapping[str, str]) -> dict[str, str]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from typing import Any, TypeVar
+from collections.abc import Sequence
+from typing import Any
 
 import msgspec
 
@@ -14,9 +15,7 @@ from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS
 from dkronpy.features.migration.sources.kubernetes.importer import CUTOVER_ANNOTATION
 from dkronpy.features.migration.sources.kubernetes.runs import BatchJob, CronJob
 from dkronpy.util.kubernetes.client import KubernetesClient, read_lines, resource_path
-from dkronpy.util.kubernetes.objects import Object
-
-_T = TypeVar("_T")
+from dkronpy.util.kubernetes.objects import Object, object_at
 
 
 class CronJobsApi:
@@ -28,22 +27,32 @@ class CronJobsApi:
         self._namespace = namespace
         self._pods_path = resource_path(namespace, "pods")
         self._list_lock = asyncio.Lock()
-        self._lists: tuple[list[CronJob], list[BatchJob]] | None = None
+        self._lists: dict[str, Sequence[Object]] = {}
+        self._parsed: tuple[list[CronJob], list[BatchJob]] | None = None
         self.listed_at: TimeNs = time.time_ns()
         """The cached lists are not older than this time."""
 
     async def look_up(self, name: str) -> tuple[CronJob | None, list[BatchJob]]:
         """Return a CronJob and its Jobs. The Jobs are listed second, so none that the CronJob knows of is too new."""
-        async with self._list_lock:
-            if self._lists is None:
-                self._lists = await self._list("cronjobs", list[CronJob]), await self._list("jobs", list[BatchJob])
-        cron_jobs, jobs = self._lists
+        items = await self._list("cronjobs"), await self._list("jobs")
+        if self._parsed is None:
+            self._parsed = msgspec.convert(items, tuple[list[CronJob], list[BatchJob]])
+        cron_jobs, jobs = self._parsed
         named = next((cron_job for cron_job in cron_jobs if cron_job.metadata.name == name), None)
         return named, [job for job in jobs if job.cron_job == name]
 
-    async def _list(self, resource: str, kind: type[_T]) -> _T:
-        listing = await self._client.call("GET", resource_path(self._namespace, resource))
-        return msgspec.convert(msgspec.convert(listing, dict[str, Any]).get("items"), kind)
+    async def read_manifest(self, name: str) -> Object | None:
+        return next(
+            (item for item in await self._list("cronjobs") if object_at(item, "metadata").get("name") == name), None
+        )
+
+    async def _list(self, resource: str) -> Sequence[Object]:
+        async with self._list_lock:
+            if resource not in self._lists:
+                listing = await self._client.call("GET", resource_path(self._namespace, resource))
+                items = msgspec.convert(listing, dict[str, Any]).get("items")
+                self._lists[resource] = msgspec.convert(items, list[dict[str, Any]])
+        return self._lists[resource]
 
     async def set_suspended(self, cron_job: CronJob, at: TimeNs, *, suspend: bool, dry_run: bool = False) -> CronJob:
         """Suspend or resume a CronJob, unless it has changed since it was read."""

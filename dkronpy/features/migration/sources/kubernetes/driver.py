@@ -22,10 +22,10 @@ from msgspec.structs import replace
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.executors.kubernetes import pod as pods
-from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldRun
+from dkronpy.features.migration.model.migration import CutoverResult, Fingerprint, MigratingJob, Observation, OldRun
 from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.kubernetes.api import CronJobsApi
-from dkronpy.features.migration.sources.kubernetes.importer import flatten_lists
+from dkronpy.features.migration.sources.kubernetes.importer import fingerprint_cron_job, flatten_lists
 from dkronpy.features.migration.sources.kubernetes.runs import BatchJob, CronJob, build_observation
 from dkronpy.util.files.documents import read_documents
 from dkronpy.util.files.text import decode_text
@@ -51,6 +51,9 @@ _Result = TypeVar("_Result")
 class KubernetesDriver(SchedulerDriver):
     def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return asyncio.run(_run_all(subjects, _observe, lambda job, error: Observation(job, problem=_explain(error))))
+
+    def read_definitions(self, subjects: Sequence[MigratingJob]) -> list[dict[str, Fingerprint]]:
+        return asyncio.run(_run_all(subjects, _read_definition, lambda *_: {}))
 
     def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         fix = "save the output of `kubectl get cronjobs,jobs -o json`"
@@ -124,7 +127,13 @@ def _to_failure(job: str, error: Exception) -> CutoverResult:
     return CutoverResult(job, refused=_explain(error))
 
 
-# ---- Reads the past runs of a CronJob.
+# ---- Reads the definition and the past runs of a CronJob.
+
+
+async def _read_definition(api: CronJobsApi, subject: MigratingJob) -> dict[str, Fingerprint]:
+    name = subject.counterpart.name
+    manifest = await api.read_manifest(name)
+    return {} if manifest is None else {name: fingerprint_cron_job(manifest)}
 
 
 async def _observe(api: CronJobsApi, subject: MigratingJob) -> Observation:

@@ -9,20 +9,27 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain, pairwise
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from dkronpy.core.model.names import UniqueNameGenerator, is_numbered_variant, to_job_name
 from dkronpy.core.schedule.zone_names import load_zone, suggest_zone_name
-from dkronpy.core.values.scalars import scalar_text
+from dkronpy.core.values.scalars import as_text, scalar_text
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 from dkronpy.features.migration.importer import imported_job
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import DkronDialect
 from dkronpy.features.migration.importer.imported_job import ImportedJob, SourceFires, with_name
-from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
+from dkronpy.features.migration.model.definitions import DISABLED, fingerprint
+from dkronpy.features.migration.model.migration import Counterpart, Fingerprint, OldScheduler
 from dkronpy.features.migration.sources.dkron.schedules import NAMED_SCHEDULES, dkron_fires, translate_schedule
 from dkronpy.features.migration.sources.kubernetes import pods
-from dkronpy.features.migration.sources.kubernetes.pods import boolean_at, integer_at, note_left_out, text_at
+from dkronpy.features.migration.sources.kubernetes.pods import (
+    boolean_at,
+    integer_at,
+    note_left_out,
+    objects_at,
+    text_at,
+)
 from dkronpy.util.files.documents import FileDocument, read_documents
 from dkronpy.util.kubernetes.objects import Object, object_at
 
@@ -143,9 +150,41 @@ def _convert_cron_job(draft: ImportedJob, manifest: Object, names: UniqueNameGen
     if namespace := text_at(metadata, "namespace"):
         draft.document["metadata"]["imported_name"] = f"{namespace}/{name}"
     if text_at(metadata, "name"):
-        draft.counterpart = Counterpart(OldScheduler.KUBERNETES, name, namespace, schedule=draft.schedule)
+        definition = fingerprint_cron_job(manifest)
+        draft.counterpart = Counterpart(
+            OldScheduler.KUBERNETES, name, namespace, schedule=draft.schedule, definition=definition
+        )
     note_left_out(draft, spec, _SPEC_FIELDS, "spec.")
     note_left_out(draft, job, _JOB_FIELDS, "jobTemplate.spec.")
+
+
+def fingerprint_cron_job(manifest: Object) -> Fingerprint:
+    """Return the fingerprint of a CronJob. The API server adds defaults to the template of its Jobs, so a manifest that
+    doesn't come from there only tells a part of that. Raises ValueError."""
+    spec = object_at(manifest, "spec")
+    template = object_at(spec, "jobTemplate")
+    pod = object_at(object_at(object_at(template, "spec"), "template"), "spec")
+    containers = objects_at(pod, "containers")
+    parts = {
+        **{key: spec.get(key) for key in ("schedule", "timeZone", "startingDeadlineSeconds")},
+        **{key: [each.get(key) or None for each in containers] for key in ("image", "command", "args", "workingDir")},
+        "env": [
+            [text_at(entry, "name"), text_at(entry, "value")]
+            for each in containers
+            for entry in objects_at(each, "env")
+        ],
+        "concurrencyPolicy": text_at(spec, "concurrencyPolicy") or "Allow",
+    }
+    if "uid" in object_at(manifest, "metadata"):
+        parts["jobTemplate"] = template
+    return fingerprint({**_with_texts(parts), DISABLED: boolean_at(spec, "suspend")})
+
+
+def _with_texts(value: Any) -> Any:
+    """Return a value with texts for its numbers and booleans, whose types depend on the file's format."""
+    if isinstance(value, dict):
+        return {key: _with_texts(each) for key, each in cast("Object", value).items()}
+    return [*map(_with_texts, cast("list[object]", value))] if isinstance(value, list) else as_text(value)
 
 
 def _convert_schedule(draft: ImportedJob, spec: Object) -> None:

@@ -21,13 +21,22 @@ from dkronpy.core.schedule.base import ShiftedSchedule
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.features.migration.model.migration import Counterpart, CutoverResult, MigratingJob, Observation
+from dkronpy.features.migration.model.definitions import DISABLED, fingerprint
+from dkronpy.features.migration.model.migration import (
+    Counterpart,
+    CutoverResult,
+    Fingerprint,
+    MigratingJob,
+    Observation,
+)
 from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.journal import JournalEntry, JournalError, parse_journal
+from dkronpy.features.migration.sources.systemd.importer import read_timers
 from dkronpy.features.migration.sources.systemd.oncalendar import parse_on_calendar
 from dkronpy.features.migration.sources.systemd.systemctl import ServiceManager, SystemctlError, TimerState
 from dkronpy.features.migration.sources.systemd.unit_files import TRIGGER_SETTINGS, parse_time_span
 from dkronpy.features.migration.sources.systemd.unit_journal import TimerLog, TimerTiming, unit_of
+from dkronpy.features.migration.sources.systemd.unit_paths import SYSTEM_UNIT_DIRS
 
 _JOURNAL_LAG_NS: Final = 2 * SECOND
 """How long an entry may take to reach the journal."""
@@ -40,6 +49,9 @@ _BY_HAND_HINT: Final = "switch it yourself, with --by-hand"
 class SystemdDriver(SchedulerDriver):
     def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return [_observe(subject) for subject in subjects]
+
+    def read_definitions(self, subjects: Sequence[MigratingJob]) -> list[dict[str, Fingerprint]]:
+        return [_read_definition(subject.counterpart) for subject in subjects]
 
     def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         machines: defaultdict[str, list[JournalEntry]] = defaultdict(list)
@@ -64,7 +76,21 @@ class SystemdDriver(SchedulerDriver):
 
 DRIVER: Final = SystemdDriver()
 
-# ---- What a timer did.
+# ---- What a timer is, and what it did.
+
+
+def _read_definition(counterpart: Counterpart) -> dict[str, Fingerprint]:
+    """Read the files of a timer and its service as an import does."""
+    try:
+        timer = ServiceManager(counterpart.user).read_timer(counterpart.name)
+        folder = Path(f"~{counterpart.user}/.config/systemd/user") if counterpart.user else SYSTEM_UNIT_DIRS[0]
+        (job,) = read_timers([folder.expanduser() / counterpart.name], "", time.time_ns())  # searches the other folders
+    except (SystemctlError, OSError):
+        return {}
+    parts: Fingerprint = {} if job.counterpart is None else job.counterpart.definition
+    if job.problem and timer.is_active:  # the files could be imported, so they have changed
+        parts = fingerprint(dict.fromkeys(counterpart.definition, job.problem))
+    return {counterpart.name: parts | fingerprint({DISABLED: not timer.is_active})}
 
 
 def _observe(subject: MigratingJob) -> Observation:

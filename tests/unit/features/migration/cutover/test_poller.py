@@ -56,7 +56,8 @@ class Scene:
         self.questions.append(question)
         if question.node in self.slow:
             await self.slow[question.node].wait()
-        return DriverResponse(tuple(Observation(each.job.name, node=question.node) for each in question.subjects))
+        observations = tuple(Observation(each.job.name, node=question.node) for each in question.subjects)
+        return DriverResponse(observations, obstacles={job.name: "no user" for job in question.starts})
 
     async def read_records(self) -> None:
         pass
@@ -111,6 +112,21 @@ async def test_a_new_counterpart_brings_one_question_for_each_node(scene: Scene)
     assert asked == [(node, [("a", 5), ("b", 1)]) for node in ("db1", "db2")]
     answers = [Observation(name, node=node) for name in "ab" for node in ("db1", "db2")]
     assert scene.added == [[*answers, Observation("nowhere", problem=NO_NODE_MESSAGE)]]
+
+
+async def test_the_nodes_that_would_run_a_shadow_or_its_dependents_check_them(scene: Scene) -> None:
+    shadow = {"shadow": True, "executor": "shell"}
+    await scene.move(
+        job("a", "web", shadow=True, executor="http"),
+        job("child", parent_job="a", **shadow),
+        job("off", "web", disabled=True, **shadow),
+        job("running", "web", executor="shell"),
+    )
+    await scene.observer.refresh()
+    checked = {(each.node, job.name) for each in scene.questions for job in each.starts}
+    assert checked == {("db1", "child"), ("db2", "child")}
+    obstacle = "its dependent child can't start on db1 and 1 more: no user"
+    assert [each.obstacle for each in scene.added[-1]] == [obstacle, "", ""]
 
 
 async def test_it_looks_when_a_switch_has_ended(scene: Scene) -> None:
