@@ -47,7 +47,8 @@ _FALLBACK_DIRECTORIES: Final = "2>/dev/null || cd /var/spool/cron 2>/dev/null ||
 _VARIABLE_NAME_PATTERN: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 _USER_PATTERN: Final = re.compile(r"\w[\w.@\\-]*\$?")
 _ASSIGNMENT_PATTERN: Final = re.compile(r"""\s*["']?[A-Za-z_]\w*["']?\s*=""", re.ASCII)
-_MAIL_VARIABLES: Final = ("MAILTO", "MAILFROM", "CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING", "CRON_CORRECT_MAIL_HEADER")
+_ADDRESS_VARIABLES: Final = ("MAILTO", "MAILFROM")
+_MAIL_VARIABLES: Final = (*_ADDRESS_VARIABLES, "CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING", "CRON_CORRECT_MAIL_HEADER")
 _CRON_VARIABLES: Final = frozenset({*_MAIL_VARIABLES, "CRON_TZ", "RANDOM_DELAY", "SHELL", "LOGNAME", "USER"})
 """Variables that configure cron, or that cron sets itself."""
 
@@ -273,6 +274,7 @@ def _set_command(draft: ImportedJob, stdin: str, user: str, env: dict[str, str],
     if crontab.cron is CronKind.VIXIE:
         session = _open_pam_session(draft, crontab, user or crontab.owner)
         variables = _with_pam_variables(draft, variables, session.env, has_own_path="PATH" in env)
+        variables |= {name: env[name] for name in _ADDRESS_VARIABLES if name in env}  # scripts read them, too
         options |= session.config
     command = succeed_on_false_guards(draft.command, variables["SHELL"])
     if command != draft.command:
@@ -294,7 +296,7 @@ def _read_variables(draft: ImportedJob, env: dict[str, str]) -> dict[str, str]:
     for name in filter(_VARIABLE_NAME_PATTERN.fullmatch, env):
         if name not in _CRON_VARIABLES:
             variables[name] = env[name]
-        if name in variables or name == "MAILTO":
+        if name in variables or name in _ADDRESS_VARIABLES:
             check_text(env[name], f"the variable {name} above it")
     return variables
 
