@@ -15,6 +15,7 @@ from aiohttp.web import Request
 from dkronpy.api.base import query
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import STRING, HttpHeader, JobDocument, array_of, enum_of
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import Deferred
 from dkronpy.api.base.responses import JsonResponse, invalid, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
@@ -92,13 +93,15 @@ class JobFilters(msgspec.Struct):
     tags: query.QueryEntries
     metadata: query.QueryEntries
 
-    def select(self, request: Request, context: ApiContext) -> list[Versioned[Job]]:
+    async def select(self, request: Request, context: ApiContext) -> list[Versioned[Job]]:
         """Return the jobs that the caller may see and that match all filters, sorted by name."""
         jobs = context.jobs(request)
         for test in (*self._definition_tests(), *self._state_tests(context)):
             jobs = [stored for stored in jobs if test(stored.value)]
-        for word in self.search.lower().split():
-            jobs = [stored for stored in jobs if word in context.job_json.search_text(stored.value)]
+        if words := set(self.search.lower().split()):
+            # The texts are fetched before other tasks get a turn, or their cache could keep that of a replaced job.
+            pairs = [(stored, context.job_json.search_text(stored.value)) for stored in jobs]
+            jobs = [stored async for stored, text in cooperatively(pairs) if all(word in text for word in words)]
         return jobs
 
     def _definition_tests(self) -> Iterator[_Test]:
@@ -175,7 +178,7 @@ class JobSearchRoutes(ContextResource, tag="jobs"):
             `tag`, `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.
         200: For each `by`, the folders sorted by name. The last one is "", for jobs that are in none."""
         sorters = {grouping: folders_by(grouping, self._visibility_of(request).jobs) for grouping in by}
-        jobs = [stored.value for stored in filters().select(request, self._context)]
+        jobs = [stored.value for stored in await filters().select(request, self._context)]
         sees = self._visibility_of(request).sees
         broken = [job for job in jobs if job.name in self._mirror.outages]
         others = (job for job in jobs if job.name not in self._mirror.outages)
@@ -194,8 +197,9 @@ class JobSearchRoutes(ContextResource, tag="jobs"):
         It finds the same jobs as `GET /v1/jobs?search=`. First come the jobs whose name or display name equals the
         text, then the jobs where it begins with the text, then the jobs where it has all the words."""
         words = filters.search.lower().split()
-        jobs = filters.select(request, self._context)
-        best = heapq.nsmallest(limit, jobs, key=lambda stored: _rank(stored.value, words))
+        jobs = await filters.select(request, self._context)
+        ranks = {stored.value.name: _rank(stored.value, words) async for stored in cooperatively(jobs)}
+        best = heapq.nsmallest(limit, jobs, key=lambda stored: ranks[stored.value.name])
         body = await self._context.job_json.array(best, self._visibility_of(request))
         return respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 

@@ -113,7 +113,7 @@ class JobRoutes(ContextResource, tag="jobs"):
             headers = {"X-Total-Count": str(len(visibility.jobs))}
             return responses.respond_bytes(request, await self._context.job_json.all(visibility), headers=headers)
         query = read_query()
-        jobs = query.select(request, self._context)
+        jobs = await query.select(request, self._context)
         if query.by is not None or query.folder is not None:
             folders = folders_by(query.by or "", visibility.jobs)
             jobs = [stored for stored in jobs if (query.folder or "") in (folders(stored.value) or ("",))]

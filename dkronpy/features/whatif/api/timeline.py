@@ -12,6 +12,7 @@ import msgspec
 from aiohttp.web import Request
 from msgspec.structs import replace
 
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import Deferred, InBody
 from dkronpy.api.base.query import Alias, QueryText, QueryTexts, QueryTime, choice, integer, with_default
 from dkronpy.api.base.responses import JsonResponse, invalid, no_job, respond
@@ -115,7 +116,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         axis = _resolve_axis(period, snapshot.now)
         query = read_page()
         filters = query.filters
-        jobs = await run_sliced(self._select_jobs(request, snapshot, kind, filters))
+        jobs = await self._select_jobs(request, snapshot, kind, filters)
         tracks = await run_sliced(snapshot.build_tracks(kind, jobs.values()))
         if kind is TrackKind.NODE and not (filters.search or any(filters.job[:1])):
             tracks = {each.name: Track(kind, each.name) for each in self._context.scope(request).members} | tracks
@@ -146,7 +147,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         The filters select jobs of which one must take part. Only jobs that the caller may see are considered."""
         snapshot = self._take_snapshot(request)
         axis = _resolve_axis(period, snapshot.now)
-        jobs = await self._overlap_slicer.run(self._select_jobs(request, snapshot, kind(), filters()))
+        jobs = await self._select_jobs(request, snapshot, kind(), filters())
         return await self._find_overlaps(snapshot, jobs, axis)
 
     @route("POST /v1/timeline/preview", Permission.VIEW, errors=[404])
@@ -185,19 +186,18 @@ class TimelineRoutes(ContextResource, tag="schedules"):
             now=self._now(),
         )
 
-    def _select_jobs(
+    async def _select_jobs(
         self, request: Request, snapshot: TimelineBuilder, kind: TrackKind, filters: _RowFilters
-    ) -> IncrementalWork[dict[str, Job]]:
+    ) -> dict[str, Job]:
         """Return the jobs that the query asks for, by name. On a node's own row, past runs of any job count."""
         names = set(filters.job) - {""}
         node = "" if kind is TrackKind.NODE else filters.node
         jobs: dict[str, Job] = {}
-        for stored in filters.select(request, self._context):
+        async for stored in cooperatively(await filters.select(request, self._context)):
             job = snapshot.jobs.get(stored.value.name)
             is_named = not names or stored.value.name in names
             if job and is_named and (not node or node in snapshot.track_names(TrackKind.NODE, job)[0]):
                 jobs[job.name] = job
-            yield
         return jobs
 
     async def _read_runs(
