@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from typing import Annotated, Final
 
@@ -23,12 +22,17 @@ from dkronpy.core.model.calendar import Calendar, calendar_document
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.planner.timing.calendars import list_excluded_periods, prepare_calendar, summarize_events
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zones import add_time_offsets
+from dkronpy.core.schedule.calendar_events import check_file_budget
+from dkronpy.core.schedule.icalendar import check_rule_budget
+from dkronpy.core.schedule.zones import add_time_offsets, zone_or_default
 from dkronpy.core.values.fields import SpecError, check_name, parse_document
 from dkronpy.core.values.units import TimeNs
+from dkronpy.util.threads import DaemonThreadPool
 
 _READ_ONLY_FIELDS: Final = frozenset(("name", "holiday_days", "events", "warnings"))
 """The fields that only responses have. Clients may send them back."""
+_READER_THREAD: Final = DaemonThreadPool("the reading of calendars")
+"""Large iCalendar files and public holidays take a while to read. More threads would slow down the scheduler."""
 CalendarDocument = Annotated[JsonObject, named_schema("Calendar")]
 ChangedCalendarDocument = Annotated[JsonObject, named_schema("ChangedCalendar")]
 _CalendarBody = Annotated[JsonObject, InBody(schema_ref("CalendarDefinition"))]
@@ -94,8 +98,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
 
     async def _list_times(self, count: int, read: Callable[[int], Calendar]) -> ExcludedTimesSchema:
         now = self._now()
-        # Large iCalendar files and public holidays take a while to read.
-        timezone, times = await asyncio.to_thread(lambda: list_excluded_periods(read(now), now, count))
+        timezone, times = await _READER_THREAD.run(lambda: list_excluded_periods(read(now), now, count))
         return ExcludedTimesSchema(timezone, [ExcludedTimeSchema(time.start, time.end, time.summary) for time in times])
 
     @route("PUT /v1/calendars/{calendar}", Permission.EDIT_ALL, errors=[503, 507])
@@ -106,8 +109,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
 
         200: The calendar, as changed.
         201: The new calendar."""
-        # Large iCalendar files and public holidays take a while to read.
-        calendar, review = await asyncio.to_thread(self._validate_calendar, name, data)
+        calendar, review = await _READER_THREAD.run(self._validate_calendar, name, data)
         if errors := [*newer_day_errors(blackout_texts(calendar.blackouts), self._cluster.members)]:
             raise SpecError(errors)
         status = 200 if name in self._context.calendars else 201
@@ -155,6 +157,10 @@ def parse_calendar(data: JsonObject, now: TimeNs) -> Calendar:
     errors: list[tuple[str, str]] = []
     while True:
         try:
+            check_rule_budget(blackout_texts(calendar.blackouts))
+            if calendar.icalendar:
+                zone = zone_or_default(calendar.timezone)
+                check_file_budget(calendar.icalendar, zone, zone_is_explicit=bool(calendar.timezone))
             ready = prepare_calendar(calendar, now)
         except ScheduleError as error:
             errors.append((error.field, str(error)))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import heapq
-import time
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Annotated, Final
@@ -15,14 +14,14 @@ from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject
-from dkronpy.api.base.job_json import JobJsonCache
+from dkronpy.api.base.job_json import JobJsonCache, cooperatively
 from dkronpy.api.base.parameters import ExistingJob, InBody, validate_count
 from dkronpy.api.base.query import FalseByDefault, JobNames, QueryTime, integer, with_default
 from dkronpy.api.base.responses import FieldErrorSchema, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
 from dkronpy.api.jobs.graph import describe_dependency
-from dkronpy.api.jobs.validation import validate_timing
+from dkronpy.api.jobs.validation import find_budget_errors, validate_timing
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import TIMING_FIELDS, Job
 from dkronpy.core.model.nodes.member import split_tag_count
@@ -40,11 +39,14 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs, format_duration
 from dkronpy.storage.catalog.job_names import find_job, state_of
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.util.threads import DaemonThreadPool
 
 # ---- The next fires: GET /v1/jobs/{job}/next for a job, and POST /v1/schedule/preview for any schedule.
 
 DEFAULT_FIRES: Final = 5
 MAX_FIRES: Final = 1000
+_SEARCH_THREAD: Final = DaemonThreadPool("the search for fires")
+"""Searches take turns in one thread, because each further thread would take more time from the scheduler."""
 _CLOCK_CHANGED: Final = "clock_changed"
 FireCount = Annotated[int, with_default(integer(1, MAX_FIRES), DEFAULT_FIRES)]
 _PREVIEW_EXTRAS: Final[dict[str, JsonObject]] = {
@@ -97,7 +99,7 @@ class ScheduleRoutes(ContextResource, tag="schedules"):
         job = stored.value
         if job.dependency is not None:
             return FiresSchema(describe_schedule(job), UNSET, [])
-        return self._fires(job, count, early_fires(state_of(self._mirror, job.name)))
+        return await self._fires(job, count, early_fires(state_of(self._mirror, job.name)))
 
     @route("GET /v1/schedule/descriptions", Permission.VIEW)
     async def describe_schedules(self, request: Request, names: JobNames) -> dict[str, str]:
@@ -106,13 +108,12 @@ class ScheduleRoutes(ContextResource, tag="schedules"):
         200: By job. The text is empty if this server can't read the schedule. Unknown jobs are left out."""
         sees = self._visibility_of(request).sees
         descriptions: dict[str, str] = {}
-        for name in names:
+        async for name in cooperatively(names):
             stored = find_job(self._mirror, name)
             if stored is not None and sees(stored.value.name):
                 job = stored.value
                 is_readable = job.dependency is not None or readable_schedule(job) is not None
                 descriptions[name] = describe_schedule(job) if is_readable else ""
-                await asyncio.sleep(0)  # Each takes about half a millisecond, and the scheduler shares this loop.
         return descriptions
 
     @route("POST /v1/schedule/preview", Permission.SIGN_IN)
@@ -128,17 +129,25 @@ class ScheduleRoutes(ContextResource, tag="schedules"):
         job = msgspec.structs.replace(parse_document(Job, add_time_offsets({**timing, "name": "preview"})), name=name)
         if not job.schedule and not job.schedules:
             raise invalid("schedule", "is missing: write one such as @every 10s or 0 30 2 * * *")
-        fires = self._fires(job, count)
+        if errors := find_budget_errors(job):
+            raise SpecError(errors)
+        fires = await self._fires(job, count)
         warnings = [FieldErrorSchema(*mistake) for mistake in find_schedule_mistakes(job)]
         return msgspec.structs.replace(fires, warnings=warnings or UNSET)
 
-    def _fires(self, job: Job, count: int, early: Sequence[TimeNs] = ()) -> FiresSchema:
+    async def _fires(self, job: Job, count: int, early: Sequence[TimeNs] = ()) -> FiresSchema:
         """Return the job's schedule in words, its (first) time zone and its next fires. Raises SpecError."""
-        schedule, errors = validate_timing(job)
-        if errors:
-            raise SpecError(errors)
-        fires = next_fires(self._context.exclusions, job, schedule, self._now(), count, early)
-        return FiresSchema(describe_schedule(job), schedule.zone.name, fires)
+        exclusions = self._context.exclusions
+        now = self._now()
+
+        def search() -> FiresSchema:
+            schedule, errors = validate_timing(job)
+            if errors:
+                raise SpecError(errors)
+            fires = next_fires(exclusions, job, schedule, now, count, early)
+            return FiresSchema(describe_schedule(job), schedule.zone.name, fires)
+
+        return await _SEARCH_THREAD.run(search)
 
 
 def next_fires(
@@ -233,7 +242,6 @@ class NextFires:
 
 MAX_MINUTES: Final = 1440
 MAX_LISTED_JOBS: Final = 1000
-_SLICE_SECONDS: Final = 0.01
 _Minutes = Annotated[int, with_default(integer(1, MAX_MINUTES), 60)]
 
 
@@ -273,20 +281,16 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
         start -= start % MINUTE
         heatmap = HeatmapSchema(format_rfc3339(start), minutes, [0] * minutes, {})
         loads: list[JobLoadSchema] = []
-        turn = time.monotonic() + _SLICE_SECONDS
-        for stored in self._context.jobs(request):
+        async for stored in cooperatively(self._context.jobs(request)):
             job = stored.value
-            if not job.shadow and (load := self._add_fires(heatmap, job, start, start + minutes * MINUTE)):
+            if not job.shadow and (load := await self._add_fires(heatmap, job, start, start + minutes * MINUTE)):
                 loads.append(load)
-            if time.monotonic() > turn:
-                await asyncio.sleep(0)
-                turn = time.monotonic() + _SLICE_SECONDS
         if jobs:
             busiest = heapq.nsmallest(MAX_LISTED_JOBS, loads, key=lambda load: (-load.fires, load.first, load.name))
             heatmap = msgspec.structs.replace(heatmap, jobs=busiest)
         return heatmap
 
-    def _add_fires(self, heatmap: HeatmapSchema, job: Job, start: TimeNs, end: TimeNs) -> JobLoadSchema | None:
+    async def _add_fires(self, heatmap: HeatmapSchema, job: Job, start: TimeNs, end: TimeNs) -> JobLoadSchema | None:
         """Count the job's fires in [start, end), and return them if there are any."""
         try:
             schedule = compile_schedule(job)
@@ -300,7 +304,8 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
             rows.append(heatmap.tags[name])
         first = None
         total = 0
-        for fire, count in count_fires_by_interval(job, schedule, self._context.exclusions, start, end):
+        groups = count_fires_by_interval(job, schedule, self._context.exclusions, start, end)
+        async for fire, count in cooperatively(groups):
             if count and first is None:
                 first = fire
             total += count

@@ -38,6 +38,7 @@ from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.planner.timing.exclusions import blackout_spans
 from dkronpy.core.planner.timing.fires import cached_next_fire, compile_schedule
 from dkronpy.core.schedule import Schedule, ScheduleError
+from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.schedule.mistakes import find_schedule_mistakes
 from dkronpy.core.schedule.parser import uses_newer_days
 from dkronpy.core.schedule.zones import add_time_offsets
@@ -57,6 +58,8 @@ MAX_JOB_BYTES: Final = 128_000
 """The size of a job is limited because its commit contains it twice: as the job and as the edit."""
 MIN_MEMORY_BYTES: Final = 1 << 20
 """A `mem_limit` below this is probably meant in megabytes."""
+_RESTORED_BUDGET_SCALE: Final = 10
+"""Releases up to 0.3.0 had no budget for rules, so a backup may have more of them than a new job."""
 _OUTDATED_RELEASES: Final = frozenset({"0.1.0", "0.2.0"})
 """The releases that would ignore the field `shadow` and the newer options of executors, and run the job anyway."""
 _PLAIN_CHARACTERS: Final[dict[str, str]] = {**dict.fromkeys("“”„‘‚", "quotes"), "–": "hyphens", "—": "hyphens"}
@@ -102,6 +105,9 @@ def validate_job(
 
     def find_errors(job: Job) -> Iterator[tuple[str, str]]:
         yield from _executor_errors(job, old, tolerant=tolerant, restoring=restoring)
+        if too_slow := find_budget_errors(job, old, restoring=restoring):
+            yield from too_slow
+            return
         schedule, errors = validate_timing(job)
         yield from dict.fromkeys((*unreadable, *errors))  # an unknown time zone is in both
         unchanged = old is not None and _schedule_fields(old) == _schedule_fields(job)
@@ -197,6 +203,19 @@ def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:
         given = cast("dict[str, Any]", data)
         times = ("starts_at", "expires_at", "blackouts")
         return {field: value for field, value in given.items() if field not in times}, error.errors
+
+
+def find_budget_errors(job: Job, old: Job | None = None, *, restoring: bool = False) -> list[tuple[str, str]]:
+    """Return an error if the job's schedules and blackouts would take too long to search, unless `old` has the same."""
+    texts = _schedule_texts(job) | blackout_texts(job.blackouts)
+    if old is not None and texts == _schedule_texts(old) | blackout_texts(old.blackouts):
+        return []
+    try:
+        shortened = {field: text[:MAX_JOB_BYTES] for field, text in texts.items()}  # longer ones are invalid anyway
+        check_rule_budget(shortened, scale=_RESTORED_BUDGET_SCALE if restoring else 1)
+    except ScheduleError as error:
+        return [(error.field, str(error))]
+    return []
 
 
 def validate_timing(job: Job) -> tuple[Schedule, list[tuple[str, str]]]:

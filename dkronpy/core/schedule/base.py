@@ -35,6 +35,10 @@ class Schedule(Protocol):
     def has_fast_count(self) -> bool:
         """Whether ``count`` is computed by arithmetic. Otherwise it steps through the fires, which can be slow."""
 
+    @property
+    def size(self) -> int:
+        """The number of expressions and rules that ``next`` asks, as a measure of its cost."""
+
     def sources(self, fire: TimeNs) -> Sequence[FireSource]:
         """Return the basic schedules behind the fire at ``fire``. The first one is the one to show."""
 
@@ -57,6 +61,10 @@ class BasicSchedule(msgspec.Struct, frozen=True, gc=False):
     @property
     def has_fast_count(self) -> bool:
         return True
+
+    @property
+    def size(self) -> int:
+        return 1
 
     def sources(self: Schedule, fire: TimeNs) -> Sequence[FireSource]:
         return (FireSource(self, fire),)
@@ -152,6 +160,10 @@ class ShiftedSchedule(msgspec.Struct, frozen=True):
     def has_fast_count(self) -> bool:
         return self.schedule.has_fast_count
 
+    @property
+    def size(self) -> int:
+        return self.schedule.size
+
     def next(self, after: TimeNs) -> TimeNs | None:
         fire = self.schedule.next(after - self.shift)
         return None if fire is None or fire + self.shift >= END_OF_SCHEDULES_NS else fire + self.shift
@@ -186,6 +198,10 @@ class CombinedSchedule(msgspec.Struct, frozen=True):
     @property
     def has_fast_count(self) -> bool:
         return len(self.parts) == 1 and self.parts[0].schedule.has_fast_count
+
+    @property
+    def size(self) -> int:
+        return sum(part.schedule.size for part in self.parts)
 
     def next(self, after: TimeNs) -> TimeNs | None:
         return min((fire for part in self.parts if (fire := part.schedule.next(after)) is not None), default=None)

@@ -7,6 +7,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from math import inf
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -15,15 +16,21 @@ from msgspec.structs import replace
 
 from dkronpy.core.schedule import ical_text
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.ical_text import IcalComponent, IcalProperty, IcalZoneResolver
-from dkronpy.core.schedule.icalendar import IcalTime, combine_rules, parse_ical_time, with_dates
+from dkronpy.core.schedule.ical_text import IcalComponent, IcalProperty, IcalZoneResolver, ReadingBudget
+from dkronpy.core.schedule.icalendar import IcalTime, check_rule_budget, combine_rules, parse_ical_time, with_dates
 from dkronpy.core.schedule.recurrence import IcalSchedule, ShiftedIcalSchedule
 from dkronpy.core.schedule.spans import FixedSpans, RecurringSpans, TimeSpans, fixed_spans
+from dkronpy.core.schedule.zone_names import suggest_zone_name
 from dkronpy.core.schedule.zones import DAY_SECONDS, LAST_SECOND, Zone
 from dkronpy.core.values.units import SECOND
 
 MAX_RECURRING_EVENTS: Final = 500
 """Recurring events are limited because each is checked for every scheduled run. One-off events share one look-up."""
+_MAX_RULES: Final = 2 * MAX_RECURRING_EVENTS
+_MAX_LINES: Final = 500_000
+_MAX_READING_STEPS: Final = 40_000
+_STEPS_PER_RULE: Final = 40
+_YEAR_SECONDS: Final = 365 * DAY_SECONDS
 
 
 class CalendarEvent(msgspec.Struct, frozen=True):
@@ -44,7 +51,16 @@ class CalendarEvents(msgspec.Struct, frozen=True):
         return [fixed, *(span for span in spans if isinstance(span, RecurringSpans))]
 
 
-def parse_events(text: str, zone: Zone, *, zone_is_explicit: bool = True) -> CalendarEvents:
+def check_file_budget(text: str, zone: Zone, *, zone_is_explicit: bool = True) -> None:
+    """Raise ScheduleError if the leader could not read and search a new file quickly. A stored file has no budget."""
+    if max(text.count("\n"), text.count("\r")) > _MAX_LINES:
+        raise ScheduleError(f"the file has more than {_MAX_LINES:,} lines: remove old events", "icalendar")
+    rules = re.findall(r"(?im)^RRULE.*", ical_text.strip_nonessential(text))
+    check_rule_budget({"icalendar": "\n".join(rules)}, _MAX_RULES)
+    parse_events(text, zone, zone_is_explicit=zone_is_explicit, max_steps=_MAX_READING_STEPS)
+
+
+def parse_events(text: str, zone: Zone, *, zone_is_explicit: bool = True, max_steps: float = inf) -> CalendarEvents:
     """Return the events of a file. ``zone`` applies to whole days and to times without a zone. Unless
     ``zone_is_explicit``, the file's X-WR-TIMEZONE takes precedence for such times.
 
@@ -52,10 +68,12 @@ def parse_events(text: str, zone: Zone, *, zone_is_explicit: bool = True) -> Cal
     would otherwise cover nothing, because files of public holidays consist of them. Raises ScheduleError."""
     root = ical_text.parse_components(text)
     parents = list(_event_containers(root))
-    zones = IcalZoneResolver(part for parent in parents for part in parent.components if part.name == "VTIMEZONE")
+    budget = ReadingBudget(max_steps)
+    definitions = (part for parent in parents for part in parent.components if part.name == "VTIMEZONE")
+    zones = IcalZoneResolver(definitions, budget)
     events = [(parent, part) for parent in parents for part in parent.components if part.name == "VEVENT"]
     entries = [
-        _VEvent(number, part, zones, zone, "" if zone_is_explicit else parent.value("X-WR-TIMEZONE"))
+        _VEvent(number, part, zones, zone, "" if zone_is_explicit else parent.value("X-WR-TIMEZONE"), budget)
         for number, (parent, part) in enumerate(events, 1)
     ]
     if not entries:
@@ -113,7 +131,15 @@ def _build_events(entries: Iterable[_VEvent], overrides: Mapping[str, list[_VEve
 class _VEvent:
     """A VEVENT, which is an event or an override of one of its occurrences. Related entries share a UID."""
 
-    def __init__(self, number: int, part: IcalComponent, zones: IcalZoneResolver, zone: Zone, floating: str) -> None:
+    def __init__(
+        self,
+        number: int,
+        part: IcalComponent,
+        zones: IcalZoneResolver,
+        zone: Zone,
+        floating: str,
+        budget: ReadingBudget,
+    ) -> None:
         self.number: Final = number
         self.part: Final = part
         self.summary: Final = ical_text.unescape_text(part.value("SUMMARY"))
@@ -126,6 +152,7 @@ class _VEvent:
         self.cancelled: Final = part.value("STATUS").upper() == "CANCELLED"
         self.free: Final = part.value("TRANSP").upper() == "TRANSPARENT"
         self.whole_days: Final = part.value("DTSTART").upper()[8:] in ("", "T000000", "T000000Z")
+        self._budget: Final = budget
         self._zones: Final = zones
         self._zone: Final = zone
         self._floating_zone: Final = floating
@@ -144,6 +171,10 @@ class _VEvent:
         dates += [(moment.to_local(zone), own_length or length) for moment, own_length in self._dates(zone)]
         series: list[tuple[IcalSchedule, _EventLength]] = []
         range_overrides = [(moment.to_local(zone), each) for moment, each in replaced if each.applies_to_future]
+        # Each part of the series has all rules, and a search may have to ask them at each removed time.
+        self._budget.spend(
+            len(rule.rules) * (_STEPS_PER_RULE * (len(range_overrides) + 1) + len(removed) + len(replaced))
+        )
         # An override of "this and all future" occurrences splits the series. Cut the rule at each, the latest first.
         for since, override in sorted(range_overrides, key=itemgetter(0), reverse=True):
             if override._rules() or override.part.get_all("RDATE"):  # The override brings its own dates.
@@ -187,6 +218,8 @@ class _VEvent:
 
     def _rule(self, start: IcalTime, zone: Zone) -> IcalSchedule:
         rules = self._rules()
+        years_before_1970 = max(-start.local, 0) // _YEAR_SECONDS
+        self._budget.spend(years_before_1970 // 4 * sum("COUNT" in rule.upper() for rule in rules))
         rule = combine_rules(rules, start.local, zone)
         # A rule that ends before its first match is harmless, but one without an end must be a mistake.
         if rules and rule.next_local(start.local) >= LAST_SECOND <= max(each.until for each in rule.rules):
@@ -207,19 +240,25 @@ class _VEvent:
 
     def _moment(self, line: IcalProperty, text: str) -> IcalTime:
         """Parse a time. Without a time zone it belongs to that of DTSTART."""
+        self._budget.spend()
         moment = parse_ical_time(line.name, text.strip(), any_year=True)
         name = line.parameter("TZID")
         if line.name == "DTSTART" and not moment.whole_day:
             name = name or self._floating_zone
         if moment.zone is not None or not name:
             return moment
+        # Days have no time zone in the standard, and midnight stands for a day here.
+        is_day = moment.whole_day or (line.name in ("RECURRENCE-ID", "EXDATE") and moment.local % DAY_SECONDS == 0)
         try:
-            return replace(moment, zone=self._zones.find(name))
+            zone = self._zones.find(name)
         except ScheduleError:
-            # Days have no time zone in the standard, and midnight stands for a day here.
-            if moment.whole_day or (line.name in ("RECURRENCE-ID", "EXDATE") and moment.local % DAY_SECONDS == 0):
+            if is_day:
                 return moment
             raise
+        if zone is None and not is_day:
+            problem = f"unknown time zone {name[:64]!r}, and the file has no VTIMEZONE that defines it"
+            raise ScheduleError(f"{problem}: {suggest_zone_name(name[:64])}")
+        return replace(moment, zone=zone)
 
     def _dates(self, zone: Zone) -> Iterator[tuple[IcalTime, _EventLength | None]]:
         """Yield the additional dates, and how long the event lasts then if that differs."""

@@ -84,8 +84,8 @@ class CronValues(msgspec.Struct, frozen=True, gc=False):
 def expand_field(text: str, field: CronField) -> CronValues:
     """Parse a list of values, names, ranges and steps, ``*`` or ``?``, ``5L``, ``1#2`` and each `RelativeDay`.
 
-    croniter expands each item. Items that it accepts but misreads are rejected first. Raises ScheduleError."""
-    mask = 0
+    croniter expands the plain items. Items that it accepts but misreads are rejected first. Raises ScheduleError."""
+    plain = set[str]()
     relative = set[RelativeDay]()
     nth = list[tuple[int, int]]()
     text = text.upper().replace("?", "*")
@@ -102,8 +102,9 @@ def expand_field(text: str, field: CronField) -> CronValues:
                 raise invalid_item_error(field, item, "a month has at most five of each weekday: write #1 to #5")
             nth.append((weekday, number))
         else:
-            for value in _expand_with_croniter(field, _validate_item(field, item)):
-                mask |= 1 << (value % 7 if field is WEEKDAY_FIELD else value)
+            plain.add(_validate_item(field, item))
+    values = _expand_with_croniter(field, ",".join(plain)) if plain else []
+    mask = sum({1 << (value % 7 if field is WEEKDAY_FIELD else value) for value in values})
     return CronValues(mask, text.startswith("*"), tuple(sorted(relative)), tuple(sorted(set(nth))))
 
 
@@ -166,12 +167,11 @@ def _format_values(field: CronField, values: range, *, named: bool) -> str:
     return f"{labels[0]}-{labels[-1]}" + (f"/{values.step}" if values.step > 1 else "")
 
 
-@functools.lru_cache(maxsize=4096)
-def _expand_with_croniter(field: CronField, item: str) -> list[int]:
+def _expand_with_croniter(field: CronField, items: str) -> list[int]:
     columns = ["*"] * len(CRON_FIELDS)
-    columns[field.croniter_index] = item
+    columns[field.croniter_index] = items
     values = croniter.expand(" ".join(columns))[0][field.croniter_index]
-    return list(range(field.low, field.high + 1)) if values == ["*"] else [int(value) for value in values]
+    return list(range(field.low, field.high + 1)) if "*" in values else [int(value) for value in values]
 
 
 def parse_field_value(field: CronField, text: str) -> int:

@@ -163,7 +163,7 @@ _RULE_PART_TEMPLATES: Final = {
     "UNTIL": "until {}",
 }
 _START_PATTERN: Final = re.compile(
-    r"DTSTART(?P<parameters>[^:]*):(?P<year>\d{4})(?P<month>\d\d)(?P<day>\d\d)(?P<utc>T\d+Z)?", re.IGNORECASE
+    r"(?<!\S)DTSTART(?P<parameters>[^:]*+):(?P<year>\d{4})(?P<month>\d\d)(?P<day>\d\d)(?P<utc>T\d+Z)?", re.IGNORECASE
 )
 
 

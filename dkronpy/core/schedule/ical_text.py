@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import re
 import struct
 import textwrap
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from io import BytesIO
+from math import inf
 from typing import Final
 from zoneinfo import ZoneInfo
 
@@ -15,7 +16,7 @@ import msgspec
 
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.icalendar import combine_rules, parse_ical_time
-from dkronpy.core.schedule.zone_names import suggest_zone_name, windows_zone
+from dkronpy.core.schedule.zone_names import load_zone, windows_zone
 from dkronpy.core.schedule.zones import DAY_SECONDS, LAST_SECOND, Zone, get_zone
 
 # ---- ISO 8601 durations.
@@ -68,10 +69,14 @@ class IcalProperty(msgspec.Struct, frozen=True, gc=False):
 
     def parameter(self, name: str) -> str:
         """Return a parameter's value without quotes; empty if it is missing."""
-        for key, value in _PARAMETER_PATTERN.findall(self.parameters) if self.parameters else ():
-            if key.upper() == name:
-                return value.strip().strip('"')
-        return ""
+        return _find_parameter(self.parameters, name) if self.parameters else ""
+
+
+@functools.lru_cache(maxsize=16)
+def _find_parameter(parameters: str, name: str) -> str:
+    """This is cached, because each of a line's values asks for it."""
+    values = (value for key, value in _PARAMETER_PATTERN.findall(parameters) if key.upper() == name)
+    return next(values, "").strip().strip('"')
 
 
 class IcalComponent(msgspec.Struct):
@@ -170,6 +175,19 @@ def _unfold_lines(text: str) -> Iterator[tuple[int, str]]:
         yield first, "".join(pieces).strip()
 
 
+class ReadingBudget:
+    """How many more steps the reading of a file may take. A step, such as parsing a time, takes some microseconds."""
+
+    def __init__(self, steps: float = inf) -> None:
+        self._steps = steps
+
+    def spend(self, steps: int = 1) -> None:
+        self._steps -= steps
+        if self._steps < 0:
+            fix = "remove old or recurring events and time zones, or split it into several calendars"
+            raise ScheduleError(f"the file takes too long to read: {fix}", "icalendar")
+
+
 # ---- The time zones of an iCalendar file. It can define its own ones, under any name (VTIMEZONE).
 
 MAX_OFFSET_CHANGES: Final = 2000
@@ -183,32 +201,34 @@ class IcalZoneResolver:
     Names such as ``Europe/Berlin`` mean the zone of the IANA database, also behind a prefix such as
     ``/mozilla.org/20050126_1/``. Any other name means what the file defines, else what it means in Windows."""
 
-    def __init__(self, definitions: Iterator[IcalComponent]) -> None:
+    def __init__(self, definitions: Iterator[IcalComponent], budget: ReadingBudget) -> None:
         self._definitions: Final = {unescape_text(part.value("TZID")): part for part in definitions}
-        self._cache: Final[dict[str, Zone]] = {}
+        self._budget: Final = budget
+        self._cache: Final[dict[str, Zone | ScheduleError | None]] = {}
 
-    def find(self, name: str) -> Zone:
-        """Return the zone. Raises ScheduleError if it is neither known nor defined, or the definition is invalid."""
-        key = unescape_text(name.strip())
-        if key not in self._cache:
-            self._cache[key] = self._find(key)
-        return self._cache[key]
+    def find(self, name: str) -> Zone | None:
+        """Return the zone; None if it is neither known nor defined. Raises ScheduleError for an invalid definition."""
+        if name not in self._cache:
+            try:
+                self._cache[name] = self._find(unescape_text(name.strip()))
+            except ScheduleError as error:
+                self._cache[name] = error
+        if isinstance(found := self._cache[name], ScheduleError):
+            raise found.with_traceback(None)
+        return found
 
-    def _find(self, name: str) -> Zone:
+    def _find(self, name: str) -> Zone | None:
         path = name.split("/")
         for city in ("/".join(path[-3:]), "/".join(path[-2:])) if len(path) > 1 else ():
-            with suppress(ScheduleError):
+            if load_zone(city):
                 return get_zone(city)
         if name in self._definitions:
-            return _parse_vtimezone(name, self._definitions[name])
-        try:
-            return get_zone(windows_zone(name) or name)
-        except ScheduleError:
-            problem = f"unknown time zone {name[:64]!r}, and the file has no VTIMEZONE that defines it"
-            raise ScheduleError(f"{problem}: {suggest_zone_name(name[:64])}") from None
+            return _parse_vtimezone(name, self._definitions[name], self._budget)
+        known = windows_zone(name) or name
+        return get_zone(known) if load_zone(known) else None
 
 
-def _parse_vtimezone(name: str, definition: IcalComponent) -> Zone:
+def _parse_vtimezone(name: str, definition: IcalComponent, budget: ReadingBudget) -> Zone:
     """Return the zone that a VTIMEZONE describes."""
     changes: dict[int, int] = {}
     old_offsets: dict[int, int] = {}
@@ -216,6 +236,7 @@ def _parse_vtimezone(name: str, definition: IcalComponent) -> Zone:
         if part.name in ("STANDARD", "DAYLIGHT"):
             old, new = (_parse_offset(name, part, key) for key in ("TZOFFSETFROM", "TZOFFSETTO"))
             for start in _transition_times(part, old):
+                budget.spend()
                 changes[start - old] = new
                 old_offsets[start - old] = old
                 if len(changes) > MAX_OFFSET_CHANGES:

@@ -302,3 +302,36 @@ def _parse_until(text: str, timezone: Zone, *, real_time: bool) -> int:
     span = timezone.span(max(last.local, 0))
     # If UNTIL is in the second pass of a repeated hour, all fixed times of that hour came before it, in the first pass.
     return max(last.local + span.offset, span.previous_local_end - 1) if not real_time else last.local + span.offset
+
+
+# ---- The budget of new rules. It is checked on their text, before any work. Stored rules are read whatever they cost.
+
+MAX_RULES_PER_JOB: Final = 50
+_MAX_SEARCH_STEPS: Final = 300_000
+"""A step takes about 0.2 µs. The slowest single rule fits."""
+_DAYS_UNTIL_2262: Final = LAST_SECOND // DAY_SECONDS
+_STEPS_PER_COUNTED_MATCH: Final = 18
+
+
+def check_rule_budget(texts: Mapping[str, str], max_rules: int = MAX_RULES_PER_JOB, *, scale: int = 1) -> None:
+    """Raise ScheduleError if the texts of one job or calendar, given by field, together have more rules than can be
+    searched quickly. ``scale`` multiplies the budget. The texts may be invalid."""
+    rules = 0
+    steps = 0
+    for field, text in texts.items():
+        for rule in unfold(text).upper().split("RRULE")[1:]:
+            rules += 1
+            steps += _search_steps(re.sub(r"[\\\s]", "", rule))
+            if rules > max_rules * scale:
+                raise ScheduleError(f"there are more than {max_rules * scale} RRULEs in all: remove some", field)
+            if steps > _MAX_SEARCH_STEPS * scale:
+                fix = "replace COUNT with UNTIL, or use fewer rules with a large INTERVAL of hours, minutes or seconds"
+                raise ScheduleError(f"the RRULEs together take too long to search: {fix}", field)
+
+
+def _search_steps(rule: str) -> int:
+    """Estimate the work that a rule needs beyond a step for each year."""
+    numbers = {name: int(number) for name, number in re.findall(r"(INTERVAL|COUNT)=(\d{1,10})", rule)[::-1]}
+    interval = numbers.get("INTERVAL", 1) if re.search("FREQ=(HOUR|MINUTE|SECOND)", rule) else 1
+    counted = min(numbers.get("COUNT", 0), MAX_RRULE_COUNT) if interval > 1 or "BYSETPOS" in rule else 0
+    return min(interval, _DAYS_UNTIL_2262) + counted * _STEPS_PER_COUNTED_MATCH

@@ -52,12 +52,6 @@ class TimesOfDay(msgspec.Struct, frozen=True, gc=False):
                 total += _count_bits_below(self.seconds, second)
         return total
 
-    def nth(self, index: int) -> int:
-        """Return the time at ``index``, counted from 0. It must exist."""
-        rest, second = divmod(index, self.seconds.bit_count())
-        hour, minute = divmod(rest, self.minutes.bit_count())
-        return set_bits(self.hours)[hour] * 3600 + set_bits(self.minutes)[minute] * 60 + set_bits(self.seconds)[second]
-
 
 def lowest_bit(mask: int) -> int:
     """Return the index of the lowest bit that is set."""

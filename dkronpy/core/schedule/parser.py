@@ -62,6 +62,8 @@ def parse(text: str, timezone: str = "", *, job: str = "", hash: HashMethod = Ha
 
     With ``HashMethod.DSARI`` the text means the same as in dsari: five fields get ``H`` as their second, six have
     seconds last, ``@yearly`` … ``@hourly`` are hashed, and the job's name delays every fire by up to a second."""
+    if len(text := text.strip()) > MAX_ICALENDAR_RULE_CHARS + MAX_SCHEDULE_CHARS:  # The caches must not keep it.
+        raise _length_error(text)
     # Without the job's name in the cache key, jobs with the same schedule share one object.
     return _parse_cached(text, zone_or_default(timezone), job if depends_on_job(text, hash) else "", hash)
 
@@ -109,11 +111,18 @@ def _suggest_fix(text: str, timezone: Zone, job: str, hash: HashMethod, prefix: 
     return None
 
 
+def _max_chars(text: str) -> int:
+    return MAX_ICALENDAR_RULE_CHARS if is_icalendar(text[:MAX_ICALENDAR_RULE_CHARS]) else MAX_SCHEDULE_CHARS
+
+
+def _length_error(text: str) -> ScheduleError:
+    return ScheduleError(f"the schedule has {len(text)} characters: at most {_max_chars(text)} are allowed")
+
+
 def _parse_without_prefix(text: str, timezone: Zone, job: str, hash: HashMethod) -> Schedule:
     is_rule = is_icalendar(text)
-    max_chars = MAX_ICALENDAR_RULE_CHARS if is_rule else MAX_SCHEDULE_CHARS
-    if len(text) > max_chars:
-        raise ScheduleError(f"the schedule has {len(text)} characters: at most {max_chars} are allowed")
+    if len(text) > _max_chars(text):
+        raise _length_error(text)
     if invalid := re.search(r"[^\t\r\n -~]" if is_rule else r"[^\t -~]", text):
         raise ScheduleError(f"the schedule contains the character {invalid[0]!r}: use only printable ASCII on one line")
     if is_rule:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from datetime import date
 from enum import IntEnum
 from functools import cached_property, lru_cache
@@ -20,13 +20,29 @@ from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND
 NEVER_SECOND: Final = LAST_SECOND + 10 * DAY_SECONDS
 """The result of a search that finds nothing."""
 
+
+class _LastSearch:
+    """Remembers a search, whose result also holds for all times up to it. Each fire asks all rules of its schedule and
+    all recurring events of its calendars, and most of them have the same answer as before."""
+
+    def __init__(self) -> None:
+        self._known = NEVER_SECOND, NEVER_SECOND  # Threads share this, so it is one value.
+
+    def next(self, time: int, search: Callable[[int], int]) -> int:
+        since, match = self._known
+        if not since <= time <= match:
+            match = search(time)
+            self._known = time, match
+        return match
+
+
 # ---- The times of one day, for rules whose times are not all those of a `TimesOfDay`. They have its methods.
 
 
 class _ListedTimes(msgspec.Struct, frozen=True, gc=False):
     """The times that BYSETPOS selects, in ascending order."""
 
-    times: list[int]
+    times: tuple[int, ...]
 
     def next(self, time: int) -> int:
         index = bisect_left(self.times, time)
@@ -41,6 +57,7 @@ class _PeriodicTimes(msgspec.Struct, frozen=True, gc=False):
 
     periods: range
     allowed: bytes
+    allowed_count: int
     offsets: TimesOfDay | _ListedTimes
 
     def next(self, time: int) -> int:
@@ -55,16 +72,21 @@ class _PeriodicTimes(msgspec.Struct, frozen=True, gc=False):
         last = bisect_left(self.periods, end) - 1
         if last < 0:
             return 0
-        before = self.allowed.count(1, 0, last) * self.offsets.count(DAY_SECONDS)
+        before = (self.allowed_count - self.allowed.count(1, last)) * self.offsets.count(DAY_SECONDS)
         return before + self.allowed[last] * self.offsets.count(end - self.periods[last])
 
 
 @lru_cache(maxsize=256)
-def _allowed_periods(times: TimesOfDay, seconds: int, first: int = 0, step: int = 1) -> bytes:
-    """Divide a day into periods of an hour, a minute or a second. For every ``step``-th from the ``first``, return 1 if
-    it has any of the times, else 0."""
-    if (first, step) != (0, 1):
-        return _allowed_periods(times, seconds)[first::step]
+def _periodic_times(
+    times: TimesOfDay, seconds: int, periods: range, offsets: TimesOfDay | _ListedTimes
+) -> _PeriodicTimes:
+    allowed = _allowed_periods(times, seconds)[periods.start // seconds :: periods.step // seconds]
+    return _PeriodicTimes(periods, allowed, allowed.count(1), offsets)
+
+
+@lru_cache(maxsize=64)
+def _allowed_periods(times: TimesOfDay, seconds: int) -> bytes:
+    """Return for each hour, minute or second of a day, whichever has this length, 1 if it has any of the times."""
     table = b"\1"
     for mask, size, unit in ((times.seconds, 60, 1), (times.minutes, 60, 60), (times.hours, 24, 3600)):
         if unit >= seconds:
@@ -114,11 +136,7 @@ class Recurrence(msgspec.Struct, frozen=True, dict=True):
 
     def next(self, time: int) -> int:
         """Return the first match at or after ``time``, or `NEVER_SECOND`."""
-        since, match = self._last_search[0]
-        if not since <= time <= match:
-            match = self._search(max(time, self.start))
-            self._last_search[0] = time, match
-        return match
+        return self._last_search.next(max(time, self.start), self._search)
 
     def nth(self, number: int) -> int:
         """Return the match with this number, counted from 1, or `NEVER_SECOND`."""
@@ -135,9 +153,8 @@ class Recurrence(msgspec.Struct, frozen=True, dict=True):
         return NEVER_SECOND
 
     @cached_property
-    def _last_search(self) -> list[tuple[int, int]]:
-        """A time and the first match from then on. A schedule asks all its rules at each fire, also the rare ones."""
-        return [(NEVER_SECOND, NEVER_SECOND)]
+    def _last_search(self) -> _LastSearch:
+        return _LastSearch()
 
     def _search(self, time: int) -> int:
         for first, days, times in self._matches_from(time // DAY_SECONDS):
@@ -158,7 +175,7 @@ class Recurrence(msgspec.Struct, frozen=True, dict=True):
             if not days:
                 continue
             if self.frequency > Frequency.DAILY and (self.interval > 1 or self.positions):
-                yield from ((each, 1, self._periodic_times(each)) for each in _days_of(first, days))
+                yield from ((each, 1, self._times_on(each)) for each in _days_of(first, days))
             elif self.positions:
                 yield from self._by_position(first, days)
             else:
@@ -201,13 +218,13 @@ class Recurrence(msgspec.Struct, frozen=True, dict=True):
             filled *= 2
         return first, length, days
 
-    def _periodic_times(self, day: int) -> _PeriodicTimes:
+    def _times_on(self, day: int) -> _PeriodicTimes:
         """Return a day's times, for periods of hours, minutes or seconds."""
         seconds = _PERIOD_SECONDS[self.frequency]
         first = (self._first_period - day * DAY_SECONDS // seconds) % self.interval
         periods = range(first * seconds, DAY_SECONDS, self.interval * seconds)
         offsets = self._selected_times(0, 1) if self.positions else self._times_in_period
-        return _PeriodicTimes(periods, _allowed_periods(self.times, seconds, first, self.interval), offsets)
+        return _periodic_times(self.times, seconds, periods, offsets)
 
     # ---- BYSETPOS
 
@@ -235,31 +252,39 @@ class Recurrence(msgspec.Struct, frozen=True, dict=True):
     def _times_by_day(self) -> Mapping[int, list[int]]:
         """The times that ``positions`` select, by the day's index among the matching days of its period."""
         times = self._times_in_period
+        hours, minutes, seconds = map(set_bits, (times.hours, times.minutes, times.seconds))
         selected: defaultdict[int, list[int]] = defaultdict(list)
         for position in self.positions:
-            index, nth = divmod(position - 1 if position > 0 else position, times.count(DAY_SECONDS))
-            selected[index].append(times.nth(nth))
+            rest, second = divmod(position - 1 if position > 0 else position, len(seconds))
+            rest, minute = divmod(rest, len(minutes))
+            index, hour = divmod(rest, len(hours))
+            selected[index].append(hours[hour] * 3600 + minutes[minute] * 60 + seconds[second])
         return selected
+
+    @cached_property
+    def _selected_indexes(self) -> frozenset[int]:
+        return frozenset(self._times_by_day)
 
     def _selected_times(self, index: int, count: int) -> _ListedTimes:
         """Return the times of the day at ``index`` among the ``count`` matching days of its period."""
-        return _ListedTimes(sorted({*self._times_by_day.get(index, ()), *self._times_by_day.get(index - count, ())}))
+        times = {*self._times_by_day.get(index, ()), *self._times_by_day.get(index - count, ())}
+        return _ListedTimes(tuple(sorted(times)))
 
     def _by_position(self, first: int, days: int) -> Iterator[tuple[int, int, _ListedTimes]]:
         """Yield those of the days that ``positions`` select, for periods of a day or longer."""
-        end = first
-        index = count = 0
-        for day in _days_of(first, days):
-            if day >= end:
-                period = self._period_index(day * DAY_SECONDS)
-                begin, end = (self._period_start(each) // DAY_SECONDS for each in (period, period + 1))
-                if self.frequency is Frequency.WEEKLY:  # As in dateutil, the first week begins at the rule's start.
-                    begin = max(begin, self.start // DAY_SECONDS)
-                count = self._pattern.count(begin, end)
-                index = self._pattern.count(begin, day)
-            if index in self._times_by_day or index - count in self._times_by_day:
-                yield day, 1, self._selected_times(index, count)
-            index += 1
+        while days:
+            period = self._period_index((first + lowest_bit(days)) * DAY_SECONDS)
+            begin = self._period_start(period) // DAY_SECONDS
+            end = self._period_start(period + 1) // DAY_SECONDS
+            if self.frequency is Frequency.WEEKLY:  # As in dateutil, the first week begins at the rule's start.
+                begin = max(begin, self.start // DAY_SECONDS)
+            matching = self._pattern.between(begin, end)
+            selected = _nth_bits(matching, self._selected_indexes)
+            selected = selected << (begin - first) if begin > first else selected >> (first - begin)
+            for day in _days_of(first, days & selected):
+                index = (matching & ((1 << (day - begin)) - 1)).bit_count()
+                yield day, 1, self._selected_times(index, matching.bit_count())
+            days &= -1 << (end - first)
 
     # ---- Periods
 
@@ -287,6 +312,13 @@ class Recurrence(msgspec.Struct, frozen=True, dict=True):
         return (self.week_start - 3) * DAY_SECONDS if self.frequency is Frequency.WEEKLY else 0
 
 
+@lru_cache(maxsize=4096)
+def _nth_bits(mask: int, indexes: frozenset[int]) -> int:
+    """Keep those of the mask's bits whose position among them is in ``indexes``, where -1 is the last."""
+    bits = set_bits(mask)
+    return sum({1 << bits[index] for index in indexes if -len(bits) <= index < len(bits)})
+
+
 def _days_of(first: int, days: int) -> Iterator[int]:
     """Yield the days of a mask in which bit 0 stands for the day ``first``."""
     while days:
@@ -297,7 +329,7 @@ def _days_of(first: int, days: int) -> Iterator[int]:
 # ---- Schedules made of iCalendar rules and dates.
 
 
-class IcalSchedule(ClockSchedule, frozen=True, gc=False):
+class IcalSchedule(ClockSchedule, frozen=True, gc=True, dict=True):
     """All times of the rules and dates except the removed ones, in seconds on the local clock."""
 
     rules: tuple[Recurrence, ...]
@@ -310,14 +342,27 @@ class IcalSchedule(ClockSchedule, frozen=True, gc=False):
     def has_fast_count(self) -> bool:
         return False
 
+    @property
+    def size(self) -> int:
+        return max(len(self.rules), 1)
+
     def next_local(self, local: int) -> int:
+        return self._last_search.next(local, self._search)
+
+    @cached_property
+    def _last_search(self) -> _LastSearch:
+        return _LastSearch()
+
+    def _search(self, local: int) -> int:
         while True:
+            while local // DAY_SECONDS in self.removed_days:
+                local = (local // DAY_SECONDS + 1) * DAY_SECONDS
             earliest = min((rule.next(local) for rule in self.rules), default=NEVER_SECOND)
             index = bisect_left(self.dates, local)
             if index < len(self.dates):
                 earliest = min(earliest, self.dates[index])
             if earliest // DAY_SECONDS in self.removed_days:
-                local = (earliest // DAY_SECONDS + 1) * DAY_SECONDS
+                local = earliest
             elif earliest in self.removed:
                 local = earliest + 1
             else:
@@ -330,7 +375,7 @@ class IcalSchedule(ClockSchedule, frozen=True, gc=False):
         return total
 
 
-class ShiftedIcalSchedule(IcalSchedule, frozen=True, gc=False):
+class ShiftedIcalSchedule(IcalSchedule, frozen=True):
     """The times of a rule from ``since`` on, each ``shift`` seconds later."""
 
     since: int = 0

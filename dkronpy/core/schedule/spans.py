@@ -15,7 +15,7 @@ from dkronpy.core.model.records import merge_ranges
 from dkronpy.core.schedule.base import Schedule, iterate_fires
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND, Zone
-from dkronpy.core.values.units import HOUR, SECOND, DurationNs, TimeNs
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 # ---- Public holidays, from the package `holidays`.
 
@@ -50,8 +50,6 @@ def public_holidays(regions: tuple[str, ...], years: range) -> dict[str, str]:
 _DAY_RANGE_PATTERN: Final = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?:\.\.(\d{4})-(\d\d)-(\d\d))?", re.ASCII)
 _YEARLY_DAY_PATTERN: Final = re.compile(r"(\d\d)-(\d\d)", re.ASCII)
 _range_start: Final = itemgetter(0)
-_CLOCK_CHANGE_MARGIN_NS: Final = 2 * HOUR
-"""How much longer a change of clocks can make a span that follows the local clock."""
 
 
 class TimeSpans(Protocol):
@@ -118,18 +116,31 @@ class RecurringSpans(msgspec.Struct, frozen=True):
     by_clock: bool = False
 
     def covered_until(self, time: TimeNs) -> TimeNs | None:
-        earliest = time - self.duration - (_CLOCK_CHANGE_MARGIN_NS if self.by_clock else 0)
-        ends = map(self._end, iterate_fires(self.schedule.next, earliest, time))
+        ends = map(self._end, iterate_fires(self.schedule.next, self._last_ended_start(time), time))
         return next((end for end in ends if end > time), None)
 
     def next_change(self, after: TimeNs) -> TimeNs | None:
         return self.schedule.next(after)
+
+    def _last_ended_start(self, time: TimeNs) -> TimeNs:
+        """Return a time up to which all spans that begin have ended at ``time``."""
+        if not self.by_clock:
+            return time - self.duration
+        zone = self.schedule.zone
+        second = min(max(time // SECOND, 0), LAST_SECOND)
+        latest_shown = max(zone.to_local(second), zone.span(second).previous_local_end - 1)
+        return zone.to_utc(latest_shown - self.duration // SECOND + 1) * SECOND - 1
 
     def _end(self, start: TimeNs) -> TimeNs:
         if not self.by_clock:
             return start + self.duration
         zone = self.schedule.zone
         return zone.to_utc(min(zone.to_local(start // SECOND) + self.duration // SECOND, LAST_SECOND)) * SECOND
+
+
+def lookup_cost(spans: TimeSpans) -> int:
+    """Return the number of expressions, rules or tables that a look-up in the spans asks."""
+    return spans.schedule.size if isinstance(spans, RecurringSpans) else 1
 
 
 def parse_days(texts: Iterable[str], zone: Zone) -> DaySpans:

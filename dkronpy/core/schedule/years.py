@@ -63,13 +63,12 @@ class YearDays(msgspec.Struct, frozen=True, gc=False):
     day_masks: tuple[int, ...]
     """For each shape of a year a mask, in which bit d stands for day d, counted from 0."""
 
-    def count(self, first: int, end: int) -> int:
-        """Return how many days of the set are in [first, end)."""
-        total = 0
-        for year in years_between(first, end):
-            days = _range_mask(max(first - year.first_day, 0), end - year.first_day)
-            total += (self.day_masks[year.shape] & days).bit_count()
-        return total
+    def between(self, first: int, end: int) -> int:
+        """Return the days of the set in [first, end) as a mask, in which bit 0 stands for ``first``."""
+        days = 0
+        for year in years_between(first, end - 1):
+            days |= self.day_masks[year.shape] << max(year.first_day - first, 0) >> max(first - year.first_day, 0)
+        return days & _range_mask(0, end - first)
 
     def most_in_a_week(self) -> int:
         """Return the most days that a week has, for a set that only depends on months and weekdays."""

@@ -112,11 +112,17 @@ def suggest_zone_name(name: str) -> str:
     abbreviation = (posix[2] or posix[1]) if posix else word.upper()
     if zone := _ABBREVIATIONS.get(_GERMAN_ABBREVIATIONS.get(abbreviation, abbreviation)):
         return f"name a city's zone instead, such as {join_with_or(zone.split())}"
-    names = {known.lower(): known for known in sorted(available_timezones()) if not known.startswith("Etc/GMT")}
+    names = _zones_by_lower_name()
     normalized = word.lower().replace(" ", "_")
     close = [normalized] if normalized in names else [lower for lower in names if lower.endswith("/" + normalized)]
     close = (close or difflib.get_close_matches(normalized, names, n=1, cutoff=0.75))[:3]
     return f"did you mean {join_with_or([names[lower] for lower in close])}?" if close else _DEFAULT_HINT
+
+
+@functools.cache
+def _zones_by_lower_name() -> dict[str, str]:
+    """This is cached, because listing the zones opens each of their files."""
+    return {name.lower(): name for name in sorted(available_timezones()) if not name.startswith("Etc/GMT")}
 
 
 def _suggest_for_offset(sign: str, hours: str, minutes: str | None) -> str:

@@ -155,3 +155,22 @@ def test_an_invalid_limit_is_refused_unless_it_is_stored() -> None:
     assert [field for field, _ in refusal.value.errors] == ["executor_config.nice"]
     stored = validate_job(data, now=0, restoring=True)
     assert [field for field, _ in find_warnings(validate_job(data, now=0, old=stored))] == ["executor_config.nice"]
+
+
+@pytest.mark.parametrize(
+    ("rule", "count", "fix"),
+    [
+        ("FREQ=DAILY;BYSETPOS=2", 30, "more than 50 RRULEs"),
+        ("FREQ=SECONDLY;INTERVAL=604801", 2, "large INTERVAL"),
+        ("FREQ=MONTHLY;BYSETPOS=1;COUNT=10000", 1, "replace COUNT with UNTIL"),
+    ],
+)
+def test_schedules_and_blackouts_share_one_budget_that_stored_jobs_may_exceed(rule: str, count: int, fix: str) -> None:
+    text = "DTSTART:20260101 RRULE:FREQ=DAILY" + f" RRULE:{rule}" * count
+    assert validate_job({**JOB, "schedule": text}, now=0)
+    data = {**JOB, "schedule": text, "blackouts": [{"schedule": text, "duration": "1s"}]}
+    with pytest.raises(SpecError) as refusal:
+        validate_job(data, now=0)
+    assert refusal.value.errors == [("blackouts.0.schedule", Mentions(fix))]
+    stored = validate_job(data, now=0, restoring=True)
+    assert validate_job({**data, "owner": "me"}, now=0, old=stored).owner == "me"

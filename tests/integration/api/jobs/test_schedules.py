@@ -132,3 +132,16 @@ async def test_newer_days_wait_for_the_upgrade_of_all_servers(api: TestClient, n
     assert (await api.post("/v1/jobs", json={**JOB, "schedule": "0 9 L * WED"})).status == 201
     node.cluster.others = []
     assert (await api.post("/v1/jobs", json=job | blackouts)).status == 201
+
+
+async def test_previews_refuse_rules_that_never_fire_or_are_too_many(api: TestClient) -> None:
+    def rules(count: int) -> str:
+        return " ".join(f"RRULE:FREQ=DAILY;BYSETPOS={number + 5}" for number in range(count))
+
+    for count, reason in ((30, "never runs"), (51, "more than 50 RRULEs")):
+        response = await api.post("/v1/schedule/preview", json={"schedule": rules(count)})
+        assert reason in await problem(response, 400, "schedule")
+    response = await api.post("/v1/calendar/preview", json={"blackouts": [{"schedule": rules(51), "duration": "1h"}]})
+    assert "more than 50 RRULEs" in await problem(response, 400, "blackouts.0.schedule")
+    response = await api.post("/v1/calendar/preview", json={"icalendar": "\n" * 500_001})
+    assert "lines" in await problem(response, 400, "icalendar")

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.calendar_events import MAX_RECURRING_EVENTS, parse_events
+from dkronpy.core.schedule.calendar_events import MAX_RECURRING_EVENTS, check_file_budget, parse_events
 from dkronpy.core.schedule.ical_text import strip_nonessential
 from dkronpy.core.schedule.zones import get_zone
 from tests.support.mentions import Mentions
@@ -339,3 +339,28 @@ def test_any_text_is_valid_or_rejected(text: str, lines: list[str], start: str) 
                     span.next_change(second * NS)
         except ScheduleError as error:
             assert error.field == "icalendar"  # noqa: PT017
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        event("DTSTART:20270101", *["RRULE:FREQ=DAILY"] * 1001),
+        event("DTSTART:20270101", "RRULE:FREQ=MONTHLY;BYSETPOS=1;COUNT=9999") * 2,
+        event("DTSTART:20270101", *["RRULE:FREQ=DAILY"] * 100, "EXDATE:" + "20270102," * 500),
+        event("UID:a", "DTSTART:20270101", *["RRULE:FREQ=DAILY"] * 40)
+        + event("UID:a", "RECURRENCE-ID;RANGE=THISANDFUTURE:20270102", "DTSTART:20270103") * 40,
+    ],
+    ids=["rules", "counts", "removed dates", "changed series"],
+)
+def test_only_a_new_file_has_a_budget(text: str) -> None:
+    with pytest.raises(ScheduleError) as refusal:
+        check_file_budget(text, BERLIN)
+    assert refusal.value.field == "icalendar"
+    assert covered(text, "2027-01-01T12:00") == [True]
+
+
+def test_the_budget_has_room_for_a_large_ordinary_file() -> None:
+    meeting = event("DTSTART;TZID=x:20270104T100000", "DURATION:PT1H", "RRULE:FREQ=WEEKLY;COUNT=52", "EXDATE:20270111")
+    text = definition("x") + meeting * MAX_RECURRING_EVENTS + event("DTSTART:20270101", "DTEND:20270102") * 1000
+    check_file_budget(text, BERLIN)
+    assert covered(text, "2027-01-04T10:30", "2027-01-11T10:30") == [True, False]

@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 
 from dkronpy.core.model.calendar import Blackout, Calendar
 from dkronpy.core.planner.timing.exclusions import calendar_spans
-from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.spans import holiday_days, parse_days
+from dkronpy.core.schedule import ScheduleError, parse, upcoming_fires
+from dkronpy.core.schedule.spans import RecurringSpans, holiday_days, parse_days
 from dkronpy.core.schedule.zones import get_zone
-from tests.unit.core.schedule.test_oracles import RESTLESS, ZONES
+from tests.unit.core.schedule.test_oracles import RESTLESS, ZONES, moments
 
 NS = 1_000_000_000
 
@@ -97,3 +97,15 @@ def test_public_holidays():
     for place, mend in (("XX", "XX"), ("DE-XX", "XX"), ("Germany", "such as DE")):
         with pytest.raises(ScheduleError, match=mend):
             holiday_days((place,), range(2026, 2027))
+
+
+@given(moments(RESTLESS), st.integers(-7200, 7200), st.sampled_from(["*/20 * * * *", "0,30 0-3 * * *"]))
+def test_days_by_the_clock_end_when_it_first_shows_the_same_time(moment, shift, text):
+    name, second = moment
+    zone = get_zone(name)
+    schedule = parse(text, name)
+    time = max(second + shift, 4 * 86_400)
+    starts = [fire // NS for fire in upcoming_fires(schedule, (time - 3 * 86_400) * NS, 220) if fire <= time * NS]
+    ends = (zone.to_utc(zone.to_local(start) + 86_400) for start in starts)
+    expected = next((end * NS for end in ends if end > time), None)
+    assert RecurringSpans(schedule, 86_400 * NS, by_clock=True).covered_until(time * NS) == expected

@@ -9,7 +9,7 @@ import calendar
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, date, datetime
 from itertools import groupby, islice, pairwise, product
 from typing import Final
 from zoneinfo import ZoneInfo
@@ -32,7 +32,8 @@ _NAMED_EXPRESSIONS: Final = {
 }
 _WEEKDAY_NAMES: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _RRULE_WEEKDAYS: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
-_ITEM_PATTERN: Final = re.compile(r"(\d+)(?:\.(\d+))?(?:\.\.(\d+)(?:\.(\d+))?)?(?:/(\d+)(?:\.(\d+))?)?", re.ASCII)
+_NUMBER: Final = r"(\d{1,20})(?:\.(\d{1,20}))?"
+_ITEM_PATTERN: Final = re.compile(rf"{_NUMBER}(?:\.\.{_NUMBER})?(?:/{_NUMBER})?", re.ASCII)
 _WEEKDAYS_PATTERN: Final = re.compile(r"[a-z]{3,9}(?:(?:\.\.|-|,)[a-z]{3,9})*,?", re.IGNORECASE | re.ASCII)
 _WEEKDAY_ABBREVIATIONS: Final = frozenset(day[:3] for day in _WEEKDAY_NAMES)
 _MAX_SCHEDULES: Final = 20
@@ -63,34 +64,22 @@ class OnCalendar:
         return list(islice(self._fires(after, ZoneInfo(self.zone or zone or local_zone())), count))
 
     def _fires(self, after: TimeNs, zone: ZoneInfo) -> Iterator[TimeNs]:
-        clock = (sorted(self.hours or range(24)), sorted(self.minutes or range(60)), sorted(self.seconds or range(60)))
-        begin = datetime.fromtimestamp(after // SECOND, zone)
-        day = begin.date()
-        # Skip the first day's earlier times, except those that a clock change may repeat.
-        passed = begin.hour * 3600 + begin.minute * 60 + begin.second - 3 * 3600
-        while day.year <= LAST_YEAR:
-            if self.years and day.year not in self.years:
-                if not (later := [year for year in self.years if year > day.year]):
-                    return
-                day = date(min(later), 1, 1)
-                continue
-            for hour, minute, second in product(*clock) if self._matches_day(day) else ():
-                if day == begin.date() and hour * 3600 + minute * 60 + second < passed:
-                    continue
-                local = datetime(day.year, day.month, day.day, hour, minute, second, tzinfo=zone)
-                time = int(local.timestamp())
-                exists = datetime.fromtimestamp(time, zone).replace(tzinfo=None) == local.replace(tzinfo=None)
-                if exists and time * SECOND > after:
-                    yield time * SECOND
-            day += timedelta(1)
+        clock = list(product(sorted(self.hours or range(24)), sorted(self.minutes or range(60))))
+        seconds = sorted(self.seconds or range(60))
+        for day in self._days_from(datetime.fromtimestamp(after // SECOND, zone).date()):
+            for hour, minute in clock:
+                local = datetime(day.year, day.month, day.day, hour, minute, tzinfo=zone)
+                start = int(local.timestamp())
+                if datetime.fromtimestamp(start, zone) == local:  # Otherwise the clock skips this minute.
+                    yield from (time for second in seconds if (time := (start + second) * SECOND) > after)
 
-    def _matches_day(self, day: date) -> bool:
-        if self.months and day.month not in self.months:
-            return False
-        if self.weekdays and day.weekday() not in self.weekdays:
-            return False
-        last = calendar.monthrange(day.year, day.month)[1]
-        return not self.days or (last - day.day + 1 if self.from_end else day.day) in self.days
+    def _days_from(self, first: date) -> Iterator[date]:
+        years = (year for year in sorted(self.years or range(first.year, LAST_YEAR + 1)) if year >= first.year)
+        for year, month in product(years, sorted(self.months or range(1, 13))):
+            last = calendar.monthrange(year, month)[1]
+            numbers = [last - day + 1 for day in self.days] if self.from_end else self.days or range(1, last + 1)
+            days = (date(year, month, number) for number in sorted(numbers) if 1 <= number <= last)
+            yield from (day for day in days if day >= first and (not self.weekdays or day.weekday() in self.weekdays))
 
     def to_schedules(self, now: TimeNs) -> list[str]:
         """Return schedules that fire at the same times from `now` on; none if all have passed. Raises
