@@ -135,9 +135,7 @@ def assess(
     elif agreed < agreed_for:
         status = ComparisonStatus.WAITING
         summary = f"Has agreed for {_format_span(agreed)} of {_format_span(agreed_for)}."
-    elif _is_cut_over(job, migration) and (
-        doubt := readiness.describe_doubt(job, states, migration.cut, agreed_for, now)
-    ):
+    elif migration.cut and (doubt := readiness.describe_doubt(job, states, migration.cut, agreed_for, now)):
         status = ComparisonStatus.WAITING
         summary = doubt
     else:

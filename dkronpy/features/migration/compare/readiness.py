@@ -40,11 +40,13 @@ def find_failure(job: Job, states: Mapping[str, JobState], cut: TimeNs) -> Misma
 
 
 def describe_doubt(job: Job, states: Mapping[str, JobState], cut: TimeNs, agreed_for: DurationNs, now: TimeNs) -> str:
-    """Return why a job that was cut over has yet to show that it works here, or ""."""
-    if (states[job.name].last_success or 0) <= cut:
+    """Return why a job that was cut over, and perhaps given back, has yet to show that it works here, or ""."""
+    if not job.shadow and (states[job.name].last_success or 0) <= cut:
         return "No run has succeeded here yet."
     for name, state in states.items():
-        if (failed := state.last_error or 0) > max(cut, now - agreed_for):
+        # Other failures may be the old scheduler's, which an import brings along.
+        start, end = (state.shadow_until, cut) if job.shadow else (cut, now)
+        if max(start, now - agreed_for) < (failed := state.last_error or 0) <= end:
             ago = format_approximate_duration(max(1, (now - failed) // SECOND))
             return f"A run of {name} has failed here {ago} ago."
     return ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.runs.statistics import ExecutionSummary
@@ -64,3 +65,12 @@ def test_runs_here_after_the_cutover(states: dict[str, JobState], expected: tupl
     sides.see([], 4 * DAY, after=2 * DAY)
     sides.states = states
     assert (verdict(sides), sides.assess().summary) == (expected, Mentions(summary))
+
+
+@pytest.mark.parametrize(("at", "status"), [(DAY - HOUR, "green"), (DAY + HOUR, "waiting"), (2 * DAY + HOUR, "green")])
+def test_only_a_failure_here_counts_after_the_job_was_given_back(at: int, status: str) -> None:
+    sides = two_sides("0 * * * *")
+    sides.see(sides.fires(5 * DAY), 5 * DAY)
+    sides.move = replace(sides.move, cut=CUT)
+    sides.states = {"job": failed(START + at, shadow_until=START + DAY)}
+    assert sides.assess(agreed_for=4 * DAY + 2 * HOUR).status == status
