@@ -2,7 +2,8 @@
 
 A source's `importer.py` reads the old jobs, and `importer/plan.py` plans how to write them to a server. A job can begin
 as a shadow, whose fires are recorded but start nothing. `cutover/poller.py` on the leader then collects the old
-scheduler's runs, and `compare/` matches them with the fires.
+scheduler's runs, and `compare/` matches them with the fires. It also finds out whether the old job has changed since
+its import (`model/definitions.py`), and whether the nodes could start the job (`cutover/start_checks.py`).
 
 `dkron cut-over` makes this cluster run the job. `store/migrations.py` stores the request, and
 `cutover/coordinator.py` commits a revision of the job under which its fires wait. `cutover/driver_client.py` asks each

@@ -45,7 +45,7 @@ function stepsOf(way, jobs) {
   const [stop, resume] = (alike && STOPS[first.move.scheduler]) || ['It is stopped at its old scheduler', 'It is resumed at its old scheduler'];
   return way === CUT_OVER
     ? [`${stop}.`, 'From then on it runs here, and so do the jobs that run after it.']
-    : ['It becomes a shadow here, and so do the jobs that run after it.', `${resume}, and runs there from then on. A job that is disabled here stays stopped there.`];
+    : ['It becomes a shadow here, and so do the jobs that run after it.', `${resume}, and runs there from then on, without the edits that were made here. A job that is disabled here stays stopped there.`];
 }
 
 /**
