@@ -15,7 +15,7 @@ from dkronpy.features.migration.importer.imported_job import SHELL_BUILTIN_PATTE
 _WORD: Final = r"""(?:[\w@%+=:,./~-]|'[^']*'|"(?:[^"$`\\]|\$HOME\b)*"|\$HOME\b)+"""
 """A word whose expansion runs nothing, so that the script may contain it as it is."""
 _CD_PATTERN: Final = re.compile(
-    rf"""\s*(?P<command>(?:cd\ {_WORD}\ 2>/dev/null\ \|\|\ )*cd\ +(?P<directory>{_WORD}))\ *
+    rf"""\s*(?P<command>(?:cd\ {_WORD}\ 2>/dev/null\ \|\|\ )*cd\ +(?P<directory>(?!-){_WORD}))\ *
     (?: (?P<required>&&(?!.*\|\|) | \|\|\ exit(?:\ [1-9]\d*)?[\n;]) | (?:\|\|\ true)?[\n;] )""",
     re.VERBOSE,
 )

@@ -74,6 +74,7 @@ def test_lines_that_can_not_start(folder: Path, line: str, expected: str) -> Non
         "cd HERE && ./work $(HERE/work) `HERE/work`",
         'cd "$(HERE/work)" && gone',
         "cd /gone; HERE/work",
+        "cd HERE; cd -; true",
         "cd /gone && gone || true",
         "cd / || exit 1\n[ -x /gone ] && /gone",
         "cd /\n{ [ -x /gone ] || exit $(($? > 1)); } && /gone",
