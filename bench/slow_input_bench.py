@@ -62,16 +62,38 @@ def dry_run(jobs: object) -> Request:
     return send("POST /apply", {"dry_run": True, "jobs": jobs})
 
 
+def rules(*texts: str) -> str:
+    return " ".join(["DTSTART:19700106T000000", *(f"RRULE:FREQ={text}" for text in texts)])
+
+
+def event(*lines: str) -> str:
+    return "\n".join(["BEGIN:VEVENT", *lines, "END:VEVENT", ""])
+
+
 def schedule_inputs() -> Iterator[tuple[str, list[Request]]]:
-    never = " ".join(f"RRULE:FREQ=DAILY;BYSETPOS={position}" for position in range(5, 35))
-    entries = [{"schedule": f"RRULE:FREQ=DAILY;BYSETPOS={position}"} for position in range(5, 25)]
-    previews = [send("POST /schedule/preview", {"schedule": never}), send("POST /jobs", job(schedules=entries))]
-    yield "schedules that never fire", previews
-    event = "BEGIN:VEVENT\nDTSTART:20000101T000000Z\nDURATION:PT1S\nRRULE:FREQ=DAILY;BYSETPOS=5\nEND:VEVENT\n"
-    calendar = {"icalendar": f"BEGIN:VCALENDAR\n{event * 1000}END:VCALENDAR\n"}
-    yield "calendars", [send("POST /calendar/preview", calendar)]
-    lines = ("* * * * * a " + '"\\' * 49_000, "A='a'" + " " * 99_000 + "!", "* * * * * curl a://" + "/" * 99_000)
-    texts = [*lines, "0 0 31 2 * true\n" * 1000]
+    never = [f"DAILY;BYSETPOS={position}" for position in range(5, 35)]
+    blackouts = [{"schedule": f"{second}/20 * * * * *", "duration": "1s"} for second in range(20)]
+    timings: list[dict[str, Any]] = [
+        {"schedule": rules(*never)},
+        {"schedules": [{"schedule": rules(text)} for text in never[:20]]},
+        {"schedule": rules("DAILY", *(f"HOURLY;INTERVAL={168 * weeks};BYDAY=MO" for weeks in range(1, 30)))},
+        {"schedule": rules("DAILY", "SECONDLY;INTERVAL=604801;BYDAY=MO", "SECONDLY;INTERVAL=1209601;BYDAY=MO")},
+        {"schedule": rules(f"MONTHLY;BYMONTHDAY={','.join(map(str, range(1, 32)))};BYSETPOS=1;COUNT=10000")},
+        {"schedule": "* * * * * *", "blackouts": blackouts},
+        {"schedules": [{"schedule": "@daily", "timezone": f"Americq/Los_Angeles{n}{NUMBER}"} for n in range(20)]},
+    ]
+    yield "schedules: previews", [send("POST /schedule/preview", timing | {"count": 1000}) for timing in timings]
+    yield "schedules: jobs", [send("POST /jobs", job(**timing)) for timing in timings]
+    starts = (f"DTSTART:20200101T10{second // 60:02}{second % 60:02}" for second in range(500))
+    busy = "".join(event(start, "DURATION:P1D", "RRULE:FREQ=SECONDLY") for start in starts)
+    zones = event("DTSTART:20270101", *(f"EXDATE;TZID=Europe/Berl{number}:20270101" for number in range(2000)))
+    calendars = [{"icalendar": text, "description": NUMBER} for text in (zones, busy)]
+    yield "calendars: previews", [send("POST /calendar/preview", calendar) for calendar in calendars]
+    excluded = send("POST /jobs", job(schedule="* * * * * *", calendars=["slow"]))
+    writes = [send("PUT /calendars/slow", calendar) for calendar in calendars]
+    yield "calendars: in use", [writes[0], excluded, writes[1], excluded, send("POST /jobs", job())]
+    lines = ("* * * * * a " + '"\\' * 1990, "A='a'" + " " * 3990 + "!", "* * * * * curl a://" + "/" * 3950)
+    texts = [*(f"{line}\n" * 24 for line in lines), "0 0 31 2 * true\n" * 1000]
     yield "crontabs", [send("POST /crontab/preview", {"text": text}) for text in texts]
 
 
@@ -88,9 +110,10 @@ def job_inputs() -> Iterator[tuple[str, list[Request]]]:
     variables = ("A=" + "$a" * 49_000, "A=1" + " a=b" * 24_000, "{{" * 49_000)
     yield "environments", [options("shell", command="true", env=env) for env in variables]
     blanks = " " * 99_000
-    sql = options("sql", url="sqlite:///:memory:", query="SELECT 1", fail_if=f"a{blanks}!")
+    sql = options("sql", url="sqlite:///:memory:", statement="SELECT 1", fail_if=f"a{blanks}!")
     grpc = options("grpc", url="127.0.0.1:1/a.B/C", headers=f"a:{blanks}é")
-    yield "options of executors", [sql, grpc, options("rabbitmq", url=f"amqp://127.0.0.1:1/{blanks}!")]
+    rabbitmq = options("rabbitmq", url=f"amqp://127.0.0.1:1/{blanks}!", **{"queue.name": "a"})
+    yield "options of executors", [sql, grpc, rabbitmq]
     patterns = (NUMBER + "[a-\uffff]" * 1900, f"(?i){NUMBER}" + "[a-\uffff]" * 40, NUMBER + "[aя1]" * 1900)
     http = [options("http", method="GET", url="http://127.0.0.1:1/", expectBody=pattern) for pattern in patterns]
     yield "regular expressions: compiling", http
