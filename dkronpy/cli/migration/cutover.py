@@ -8,6 +8,7 @@ from __future__ import annotations
 import time
 from argparse import Namespace
 from collections.abc import Callable, Mapping, Sequence
+from itertools import takewhile
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
@@ -71,6 +72,10 @@ def run_cutover(context: CommandContext, arguments: Namespace) -> ExitCode:
     jobs = {job["name"]: job for job in context.client.jobs()}
     names = [name if name in jobs else context.client.job(name)["name"] for name in dict.fromkeys(arguments.names)]
     dependent = {name for name in names if jobs[name]["parent_job"] or jobs[name]["depends_on"]}
+    if arguments.by_hand and direction is _CUT_OVER:
+        context.client.refresh_comparisons()  # the server refuses what its newest poll has found
+    if direction is _ROLL_BACK and not (arguments.done or arguments.cancel):
+        _warn_of_edits(context, [name for name in names if jobs[name].get("shadow") is False])
     send = _choose_request(context, arguments)
     moves: dict[str, Move] = {}
     # Parents go first. Dependent jobs follow their parents, so they have no cutover of their own to finish or cancel.
@@ -109,6 +114,15 @@ def _choose_request(context: CommandContext, arguments: Namespace) -> Callable[[
         return client.cancel_switch
     start = client.take_over if arguments.direction is _CUT_OVER else client.give_back
     return lambda name: start(name, by_hand=arguments.by_hand)
+
+
+def _warn_of_edits(context: CommandContext, names: Sequence[str]) -> None:
+    """Warn of the edits since the jobs' cutovers, which their old schedulers don't have."""
+    for name in names:
+        edits = takewhile(lambda edit: "shadow" not in edit["changes"], context.client.changes(name))
+        if fields := sorted({field for edit in edits for field in edit["changes"]} - {"disabled"}):
+            edited = f"{name} was edited here ({', '.join(fields)}), but the old scheduler runs its own definition"
+            context.warn(f"warning: {edited}: make the same change there")
 
 
 def _wait(

@@ -23,6 +23,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Time
 from dkronpy.features.migration.compare.assessment import runs_nowhere
+from dkronpy.features.migration.compare.readiness import find_blocker
 from dkronpy.features.migration.model.migration import Counterpart, Migration, OldScheduler
 from dkronpy.features.migration.store.comparisons import ComparisonStore
 from dkronpy.features.migration.store.migrations import (
@@ -168,6 +169,8 @@ class CutoverRoutes(ContextResource, tag="jobs"):
                 if shadow and await self._runs_nowhere(job, migration):
                     await self._migrations.request_resumption(job.name, by=author_of(request))
                     return self._describe(job.name)
+            if by_hand and not shadow and job.shadow and not job.awaits_cutover:
+                await self._require_no_blocker(job)
             await self._migrations.request_cutover(job.name, shadow=shadow, by=author_of(request), by_hand=by_hand)
             return self._describe(job.name)
         for root in root_ancestors(self._mirror, job):
@@ -176,6 +179,12 @@ class CutoverRoutes(ContextResource, tag="jobs"):
                 named = repr(root.name) if root.name in self._visibility_of(request).jobs else "another job"
                 raise HttpError(409, f"job {job.name!r} runs after {named}, and moves with it: switch that one")
         return self._describe(job.name)
+
+    async def _require_no_blocker(self, job: Job) -> None:
+        """Raise HttpError 409 if the newest poll speaks against a cutover. One by hand asks no node by itself."""
+        for record in (await self._comparisons.read_records([job.name])).values():
+            if blocker := find_blocker(job, record, self._now()):
+                raise HttpError(409, f"job {job.name!r} can't be cut over: {blocker.detail}")
 
     async def _runs_nowhere(self, job: Job, migration: Migration) -> bool:
         if not job.shadow:

@@ -241,6 +241,15 @@ async def test_by_hand(stage: Stage, api: TestClient) -> None:
     assert stage.asked == []
 
 
+async def test_by_hand_refuses_what_the_newest_poll_has_found(stage: Stage, api: TestClient) -> None:
+    await stage.add()
+    await stage.node.comparisons.add([Observation("a", node=NODE, changed="it has changed")])
+    async with api.post("/v1/jobs/a/take", json={"by_hand": True}) as response:
+        assert "it has changed" in await problem(response, 409)
+    await stage.node.comparisons.add([Observation("a", node=NODE)])
+    assert (await stage.post("a/take", by_hand=True))["by_hand"]
+
+
 async def test_dependents_follow_their_parent(stage: Stage, api: TestClient) -> None:
     await stage.add()
     await stage.add("b", schedule="", parent_job="a")

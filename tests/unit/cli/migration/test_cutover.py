@@ -70,6 +70,14 @@ def test_a_disabled_job_runs_on_no_side(dkron: Dkron, server: FakeServer) -> Non
     assert (result.code, "a is disabled" in result.err) == (0, True)
 
 
+def test_give_back_warns_of_edits_since_the_cutover(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/jobs", [{"name": "a", "parent_job": "", "depends_on": None, "shadow": False}])
+    server.on("POST", "/v1/jobs/a/give-back", move("a", "there"))
+    server.on("GET", "/v1/jobs/a/changes", [{"changes": {field: {}}} for field in ("retries", "shadow", "timezone")])
+    result = dkron("give-back", "a")
+    assert (result.code, "a was edited here (retries)" in result.err) == (0, True)
+
+
 def test_an_unknown_job_changes_nothing(dkron: Dkron, server: FakeServer) -> None:
     assert dkron("cut-over", "a", "nope").code != 0
     assert server.seen("POST") == []
