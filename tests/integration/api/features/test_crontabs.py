@@ -141,6 +141,7 @@ async def test_many_options_of_dkron_record_are_read_at_once(api: TestClient) ->
         ({"text": "#!/bin/sh\ntrue"}, "text"),
         ({"text": "#\n" * 1001}, "text"),
         ({"text": "#" * 4001}, "text"),
+        ({"text": f"A={'x' * 3000}\n" + "@daily a\n" * 500}, "text"),
         ({"text": "", "timezone": "Berlin"}, "timezone"),
         ({"text": "", "cron": "alpine"}, "cron"),
         ({"text": "", "tag": {}}, "tag"),

@@ -28,6 +28,8 @@ from dkronpy.features.migration.sources.cron.matching import find_earlier_jobs
 
 MAX_LINES: Final = 1000
 MAX_LINE_CHARS: Final = 4000
+_MAX_VARIABLE_CHARS: Final = 1_000_000
+"""How long the variables of all jobs may be together. Each job repeats those above its line."""
 
 
 def _normalize_text(text: str) -> str:
@@ -93,6 +95,10 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
     known_cron = (None if system else pasted.cron) or detect_cron_from_text(pasted.text, system=system)
     cron = known_cron or CronKind.VIXIE
     cron_hint = "" if known_cron else "say which cron reads the crontab"
+    crontab_entries = [*parse_entries(pasted.text, cron)]
+    if sum(len(repr(entry.env)) for entry in crontab_entries) > _MAX_VARIABLE_CHARS:
+        fix = "paste it in parts, or use dkron import crontab"
+        raise SpecError([("text", f"has too many variables for so many lines: {fix}")])
     crontab = Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, cron_hint=cron_hint)
     jobs = read_crontabs([crontab._replace(problems=find_misread_lines(crontab, UNKNOWN_MACHINE))])
     options = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
@@ -100,7 +106,6 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
     documents: list[Json] = [{} if job.problem else {**defaults, **job.document} for job in jobs]
     earlier = find_earlier_jobs(documents, map(asdict, stored))
     names = UniqueNameGenerator(pasted.prefix, [*(job.name for job in stored), *pasted.names.values()])
-    crontab_entries = [*parse_entries(pasted.text, cron)]
     # Lines that were not imported before are named first, so that they get the names without a number.
     for index in sorted(range(len(jobs)), key=lambda index: (index in earlier, not jobs[index].is_name_chosen)):
         if documents[index]:
