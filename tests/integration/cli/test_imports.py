@@ -81,6 +81,15 @@ def test_an_import_notices_that_only_a_hidden_password_differs(dkron: Dkron, tmp
     assert [*map(imported, ("first", "first", "second"))] == ["created", "unchanged", "changed"]
 
 
+def test_an_import_names_the_jobs_whose_tags_no_node_has(dkron: Dkron, tmp_path: Path) -> None:
+    tags = {"expect": "3:1", "dc": "dc1", "port": "1", "region": "mars"}
+    common = {"displayname": "", "schedule": "@manually", "executor": "shell", "executor_config": {"command": "true"}}
+    (tmp_path / "jobs.json").write_text(json.dumps([{"name": key, "tags": {key: tags[key]}, **common} for key in tags]))
+    planned = dkron.json("import", "dkron", str(tmp_path / "jobs.json"), "--dry-run")
+    lacking = [job["name"] for job in planned if any(change["kind"] == "missing" for change in job["changes"])]
+    assert lacking == ["port", "region"]
+
+
 def test_imports_the_database_of_dkron_1(agent: Agent, dkron: Dkron) -> None:
     planned = dkron.json("import", "boltdb", str(BOLTDB), "--dry-run")
     assert {job["action"] for job in planned} == {"created"}
@@ -91,7 +100,8 @@ def test_imports_the_database_of_dkron_1(agent: Agent, dkron: Dkron) -> None:
     for job in taken:
         if not job["schedule"].startswith("@every"):
             assert job["source_fires"] == job["fires"]
-            assert not job["changes"]
+            lacks_nodes = job["name"] == "nightly-report"
+            assert [change["kind"] for change in job["changes"]] == (["missing"] if lacks_nodes else [])
         else:
             assert [change["kind"] for change in job["changes"]] == ["every"]
     assert len(next(job for job in taken if job["name"] == "weekdays")["fires"]) == 3
@@ -198,7 +208,7 @@ def test_imported_five_field_schedules_fire_at_the_same_times(agent: Agent, dkro
     assert taken["schedule"] == "30 */15 9 * * *"
     assert len(taken["fires"]) == 3
     assert taken["source_fires"] == taken["fires"]
-    assert [change["kind"] for change in taken["changes"]] == ["five_fields", "pattern"]
+    assert [change["kind"] for change in taken["changes"]] == ["five_fields", "pattern", "missing"]
     told = dkron("import", "dkron", str(file), "--format", "pretty")
     assert "begins with seconds" in told
     assert "Dkron and here" in told

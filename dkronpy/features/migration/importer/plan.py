@@ -18,12 +18,14 @@ from dkronpy.client import Client, Job, Refused
 from dkronpy.core.model import job as model
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors
 from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.member import Member, has_zero_count
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.references import MAIL_SERVER, Reference, find_references
 from dkronpy.core.model.requests import BackupCounters, parse_counters, parse_execution
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
 from dkronpy.core.options.hidden_options import mask_hidden_options
 from dkronpy.core.planner.counters import restore_counters
+from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -114,6 +116,7 @@ def plan_import(
     checked = check_executors(client, jobs)
     job_plans = [_plan_job(client, job, stored.get(job.name), previewer, replace=replace, now=now) for job in checked]
     _note_missing(client, job_plans)
+    _note_missing_nodes(client, [plan for plan in job_plans if plan.job.origin == "Dkron"])
     return _order_by_dependency(job_plans, stored)
 
 
@@ -200,6 +203,16 @@ def _note_missing(client: Client, job_plans: Iterable[ImportPlan]) -> None:
     resources = _fetch_resources(client, {reference for _, job in new for reference in find_references(job)})
     for plan, job in new:
         for text in resources.find_missing(job):
+            plan.job = plan.job.with_change(ChangeKind.MISSING, text)
+
+
+def _note_missing_nodes(client: Client, job_plans: Iterable[ImportPlan]) -> None:
+    """Report the new jobs whose tags no node has."""
+    tagged = [(plan, plan.definition.tags) for plan in job_plans if plan.definition and plan.definition.tags]
+    nodes = [Member(one["Name"], "", 0, one["Tags"]) for one in client.members()] if tagged else []
+    for plan, tags in tagged:
+        if not expected_members(tags, nodes) and not any(map(has_zero_count, tags.values())):
+            text = "no node here has its tags, so it does not run: start such a node, or change the tags"
             plan.job = plan.job.with_change(ChangeKind.MISSING, text)
 
 
