@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
 from collections.abc import Set
 from typing import Annotated, Any, Final
@@ -22,8 +21,11 @@ from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.fields import SpecError
 from dkronpy.features.migration.sources.cron.pasted import PastedCrontab, PastedLine, read_pasted
+from dkronpy.util.threads import DaemonThreadPool
 
 _SHOWN_FIRES: Final = 3
+_READER_THREAD: Final = DaemonThreadPool("the reading of crontabs")
+"""One thread, because each further one would take a share of the interpreter from the scheduler."""
 _EXAMPLE: Final = {"example": "30 2 * * * /opt/backup.sh"}
 _CrontabBody = Annotated[PastedCrontab, InBody(required=True, strict=True, adjust={"text": _EXAMPLE})]
 
@@ -82,7 +84,7 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         parse_field("timezone", get_zone, pasted.timezone or "UTC")
         visibility = self._visibility_of(request)
         stored = [job.value for job in visibility.jobs.values()]
-        system, cron, question, lines = await asyncio.to_thread(read_pasted, pasted, stored)
+        system, cron, question, lines = await _READER_THREAD.run(read_pasted, pasted, stored)
         uses = Counter(line.job.get("name") for line in lines)
         secrets = self._context.usable_secrets(request)
         rows = [

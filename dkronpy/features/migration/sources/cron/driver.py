@@ -16,7 +16,6 @@ from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
-from dkronpy.features.migration.model.definitions import DISABLED, fingerprint
 from dkronpy.features.migration.model.migration import CutoverResult, Fingerprint, MigratingJob, Observation, OldRun
 from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.cron import crontabs, logs
@@ -93,10 +92,7 @@ class _LocalCron:
             located = self._find_line(subject, all_subjects)
         except CrontabUnreadableError:
             return {}
-        if located is None:
-            return {}
-        state = fingerprint({DISABLED: bool(located.entry.cut_over_job)})
-        return {subject.counterpart.name: fingerprint_entry(located.entry) | state}
+        return {} if located is None else {subject.counterpart.name: fingerprint_entry(located.entry)}
 
     # ---- Past runs.
 

@@ -16,7 +16,7 @@ from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.imported_job import ImportedJob, build_shell_config, encode_payload
 from dkronpy.features.migration.importer.lines import check_text
-from dkronpy.features.migration.model.definitions import fingerprint
+from dkronpy.features.migration.model.definitions import DISABLED, fingerprint
 from dkronpy.features.migration.model.migration import Counterpart, CronKind, Fingerprint, OldScheduler
 from dkronpy.features.migration.sources.cron import lines as cron_lines
 from dkronpy.features.migration.sources.cron.guards import succeed_on_false_guards
@@ -163,7 +163,8 @@ def _convert_line(entry: cron_lines.CrontabEntry, crontab: Crontab, prefix: str,
 
 def fingerprint_entry(entry: cron_lines.CrontabEntry) -> Fingerprint:
     """Return the fingerprint of a line. Its user and command are left out, because they identify the line."""
-    return fingerprint({"schedule": cron_lines.split_line(entry.line, 0)[0], "variables": entry.env})
+    schedule = cron_lines.split_line(entry.line, 0)[0]
+    return fingerprint({"schedule": schedule, "variables": entry.env, DISABLED: bool(entry.cut_over_job)})
 
 
 def _apply_vixie_rules(draft: ImportedJob, text: str, cron_hint: str) -> None:

@@ -46,7 +46,8 @@ class _ImportedLine(NamedTuple):
     command: str
     stdin: bytes
     user: str
-    when: tuple[str, str]
+    schedule: str
+    timezone: str
     tags: frozenset[tuple[str, str]]
     cron: str
 
@@ -85,9 +86,10 @@ def _build_rules(jobs: Sequence[ImportedJob], lines: Mapping[int, _ImportedLine]
         return _may_be_named(jobs[index], old, prefix)
 
     return [
-        _LineMatchRule("command stdin user tags when"),
+        _LineMatchRule("command stdin user tags schedule timezone"),
+        _LineMatchRule("command stdin user tags schedule"),  # earlier releases didn't set the machine's zone
         _LineMatchRule("command stdin user tags"),
-        _other_cron_rule(lines, "file tags when"),
+        _other_cron_rule(lines, "file tags schedule"),
         _other_cron_rule(lines, "file tags"),
         _LineMatchRule("name file tags", lambda index, _old: jobs[index].is_name_chosen),
         _LineMatchRule("command stdin", has_related_name),
@@ -145,8 +147,10 @@ def find_earlier_jobs(documents: Sequence[Mapping[str, Any]], stored: Iterable[M
     ignored, because they say nothing about a pasted crontab."""
     lines = {number: line for number, job in enumerate(documents) if (line := _line_from_job(job, ""))}
     old_lines = [line for job in stored if (line := _line_from_job(job, job["name"]))]
-    rules = map(_LineMatchRule, ("command stdin user tags when", "command stdin when", "command stdin"))
-    return _pair_lines(lines, old_lines, [*rules, _other_cron_rule(lines, "when")])[0]
+    rules = map(
+        _LineMatchRule, ("command stdin user tags schedule timezone", "command stdin schedule", "command stdin")
+    )
+    return _pair_lines(lines, old_lines, [*rules, _other_cron_rule(lines, "schedule")])[0]
 
 
 def _pair_lines(
@@ -183,7 +187,8 @@ def _line_from_job(job: Mapping[str, Any], name: str) -> _ImportedLine | None:
         metadata.get("imported_command") or _original_command(config["command"])[:MAX_TEXT_CHARS],
         base64.b64decode(config.get("payload", "")).rstrip(b"\n"),
         config.get("su", ""),
-        (job["schedule"], job.get("timezone", "")),
+        job["schedule"],
+        job.get("timezone", ""),
         frozenset((job.get("tags") or {}).items()),
         metadata.get("imported_cron", ""),
     )

@@ -101,6 +101,14 @@ def test_jobs_of_release_0_1_are_recognised() -> None:
     )
 
 
+def test_equal_commands_keep_their_jobs_when_they_get_a_time_zone() -> None:
+    jobs: Jobs = {}
+    load(jobs, tab("x", hour=1) + tab("x", hour=2))
+    again = read_crontabs([Crontab("tab", tab("x", hour=2) + tab("x", hour=1), timezone="Asia/Tokyo")])
+    named, _ = match_jobs([with_target_tags(job, TAGS) for job in again], jobs.values(), CrontabImportScope([], TAGS))
+    assert [job.name for job in named] == ["x-2", "x"]
+
+
 def test_a_job_that_was_edited_here_is_recognised() -> None:
     jobs: Jobs = {}
     load(jobs, tab("x a", "x b"))
