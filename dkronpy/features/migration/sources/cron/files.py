@@ -15,6 +15,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from dkronpy.core.schedule.cron import WEEKDAY_FIELD
 from dkronpy.features.migration.importer.imported_job import SHELL_BUILTIN_PATTERN
 from dkronpy.features.migration.importer.lines import INVALID_CHAR_PATTERN
 from dkronpy.features.migration.model.migration import CronKind
@@ -175,7 +176,7 @@ def has_user_column(text: str, machine: MachineProbes = _LOCAL_PROBES) -> bool:
 
 
 def find_misread_lines(crontab: Crontab, machine: MachineProbes) -> dict[int, str]:
-    """Return a problem for each line that clearly has a user where its command should be, or the reverse."""
+    """Return a problem for each line whose columns are clearly shifted, as by a user before a user's command."""
     problems: dict[int, str] = {}
     for entry in cron_lines.parse_entries(crontab.text, crontab.cron):
         words = cron_lines.split_line(entry.line, 1)[1:]
@@ -184,7 +185,11 @@ def find_misread_lines(crontab: Crontab, machine: MachineProbes) -> dict[int, st
         word, rest = words
         path = entry.env.get("PATH", CRON_PATH)
         is_account = word == "root" or machine.is_account(word)
-        if crontab.system and not is_account:
+        # On another machine, sun may be a user.
+        is_weekday = word.upper() in WEEKDAY_FIELD.names.split() and (not crontab.system or rest.split()[0] == "root")
+        if is_weekday and not machine.is_program(word, path):
+            problems[entry.number] = f"{word!r} is a sixth time field, but cron has five: remove the seconds"
+        elif crontab.system and not is_account:
             if machine.is_program(word, path) or _SCRIPT_NAME_PATTERN.search(word) or _OPERATOR_PATTERN.match(rest):
                 fix = "write a user before it, or say that the lines name none (--no-system)"
                 problems[entry.number] = f"{word[:40]!r} is a program, not a user: {fix}"

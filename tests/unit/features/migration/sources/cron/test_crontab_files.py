@@ -6,7 +6,9 @@ from pathlib import Path
 from unittest.mock import ANY
 
 import pytest
+from msgspec.structs import replace
 
+from dkronpy.features.migration.model.definitions import DISABLED, fingerprint
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.cron import files
 from dkronpy.features.migration.sources.cron.files import (
@@ -139,6 +141,8 @@ def test_other_files_are_refused_by_name(tmp_path: Path, name: str, text: str, k
         ("@monthly 15 cron.monthly run-parts /etc/cron.monthly", False),
         ("@monthly 15 cron.monthly run-parts /etc/cron.monthly", True),
         ("0 0 2 * * mon-fri /opt/a", False),
+        ("0 0 2 * * sun /opt/a", False),
+        ("0 0 2 * * sun root /opt/a", True),
         ("/dev/sda1 / ext4 defaults 0 1", False),
         ("0 5 * * * root /opt/a", False),
         ("0 5 * * * nobody cd /srv && ./a", False),
@@ -184,8 +188,10 @@ def test_a_line_that_was_taken_stays_its_job() -> None:
     taken = Crontab("tab", text.replace("0 2", f"{format_cutover_mark('a-2', 10**18)}0 2"))
     before, after = read_crontabs([Crontab("tab", text)]), read_crontabs([taken])
     named, gone = match_jobs(after, [job.document for job in before], CrontabImportScope(["tab"], {}))
-    assert ([(job.document, job.counterpart) for job in named], gone) == (
-        [(job.document, job.counterpart) for job in before],
-        [],
-    )
+    assert ([job.document for job in named], gone) == ([job.document for job in before], [])
+    for job, old, stopped in zip(named, before, (False, True), strict=True):
+        assert job.counterpart is not None
+        assert old.counterpart is not None
+        definition = old.counterpart.definition | fingerprint({DISABLED: stopped})
+        assert job.counterpart == replace(old.counterpart, definition=definition)
     assert wrap_crontab(taken, "", "dkron record").text.split("\n")[1] == taken.text.split("\n")[1]
