@@ -54,6 +54,7 @@ from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.member import Member, Peer
 from dkronpy.core.schedule import ScheduleError, local_zone
 from dkronpy.runner.protocol import RunnerError
+from dkronpy.runner.system import delegation
 from dkronpy.runner.system.capabilities import disable_inheritance
 from dkronpy.storage.catalog.mirror import ForeignValueError
 from dkronpy.util import logs
@@ -246,6 +247,8 @@ class Agent:
             stack.callback(sink.close)
         startup.create_private_directory(settings.data_dir)
         stack.callback(startup.lock_data_directory(settings.data_dir).close)
+        stack.enter_context(delegation.claim_cgroup())
+        log.info("%s", delegation.describe_enforcement())
         ports = [(settings.bind_host, settings.rpc_port, "RPC (rpc-port)")]
         if self._server is not None:
             try:
@@ -416,7 +419,8 @@ class Agent:
             issues += self._gossip.join_errors
         closed = self._reachability.problems()
         warnings = [warning for warning in self._diagnostics.warnings() if warning != CLOSED_PORTS_WARNING]
-        return LocalStatus(self.settings.node_name, self.settings.server, closed, issues, warnings)
+        enforcement = delegation.describe_enforcement()
+        return LocalStatus(self.settings.node_name, self.settings.server, closed, issues, warnings, enforcement)
 
     def _admit_leader(self, store: store_id.StoreId) -> str | None:
         """Return why this node rejects a leader that uses this store, or None to accept the leader."""
@@ -434,6 +438,8 @@ class Agent:
         store = self._fence.store_id if self._replication is None else self._replication.store_id
         if store is not None:
             tags = startup.add_tag_if_fits(tags, store_id.STORE_ID_TAG, str(store))
+        if controllers := delegation.list_controllers():
+            tags = startup.add_tag_if_fits(tags, delegation.CGROUP_TAG, "+".join(controllers))
         try:
             self._gossip.set_tags(tags)
         except GossipError as error:

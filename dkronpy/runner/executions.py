@@ -19,6 +19,7 @@ from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.options.executors import HostedConfig, parse_executor_config
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
+from dkronpy.core.options.process_limits import NO_PROCESS_LIMITS
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.units import HOUR
 from dkronpy.runner import journal
@@ -240,6 +241,8 @@ class ExecutionManager(ExecutionListener):
         if has_files:
             self.flush_journal()  # or a crash would lose the result with its file
             self._files.remove(execution.id)
+        if execution.cgroup is not None:
+            execution.cgroup.remove()
         self._emit(execution.ended)
 
     def _close_directory(self, execution: LocalExecution) -> tuple[str, str]:
@@ -275,6 +278,7 @@ class ExecutionManager(ExecutionListener):
             encrypted_secrets, key = encrypt_secrets(secrets)
             dispatch = replace(dispatch, overrides={**dispatch.overrides, KEY_VARIABLE: key})
             secrets += (key,)
+        limits = config.limits if is_shell else NO_PROCESS_LIMITS
         accepted = journal.Accepted(
             id=name,
             key=dispatch.key,
@@ -288,6 +292,9 @@ class ExecutionManager(ExecutionListener):
             output_file=is_shell and config.output_file,
             secrets=encrypted_secrets,
             hosted=hosted,
+            cpus=limits.cpu_limit,
+            processes=limits.max_processes,
+            nice=limits.nice or 0,
         )
         execution = LocalExecution(accepted, self._spool.create_output(name, processed=dispatch.processed))
         if secrets:
@@ -376,7 +383,9 @@ class ExecutionManager(ExecutionListener):
         for name, replayed in pending.items():
             self._executions[name] = LocalExecution.resume(replayed, self._spool.resume_output(name))
         unfinished = {name for name, execution in self._executions.items() if execution.finished is None}
-        self._files.remove_all_except(unfinished | self._in_earlier_runners.keys())
+        in_use = unfinished | self._in_earlier_runners.keys()
+        self._files.remove_all_except(in_use)
+        self.supervisor.remove_cgroups_except(in_use)
         for execution in self._executions.values():
             if execution.accepted.output_file and execution.finished is None:
                 execution.output.copy_to(self._directories.execution_path(execution.key))

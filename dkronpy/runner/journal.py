@@ -80,6 +80,10 @@ class Accepted(msgspec.Struct, frozen=True, tag="accepted", array_like=True):
     """The execution's secrets, encrypted with a key that only its processes have."""
     hosted: bool = False
     """Whether the process is an executor, such as `docker`, which needs time to stop its remote work."""
+    cpus: float = 0
+    """This and the next two are the options `cpu_limit`, `max_processes` and `nice`, for the execution's cgroup."""
+    processes: int = 0
+    nice: int = 0
 
 
 class Spawned(msgspec.Struct, frozen=True, tag="spawned", array_like=True):

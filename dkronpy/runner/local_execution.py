@@ -20,6 +20,7 @@ from dkronpy.runner.http import HttpOutcome
 from dkronpy.runner.journal import Accepted, Exited, Finished, JournalRecord, Spawned, Stopping
 from dkronpy.runner.secret_values import HideAllMask
 from dkronpy.runner.spool import SpoolOutput
+from dkronpy.runner.system.cgroups import RunCgroup
 from dkronpy.runner.system.process import MainProcess
 from dkronpy.runner.system.users import JobUser
 from dkronpy.runner.takeover import ReplayedExecution
@@ -43,6 +44,7 @@ class LocalExecution:
     pending_start: tuple[Dispatch, ShellConfig | HttpConfig | ExecutorConfigError] | None = None
     """The dispatch and its parsed configuration, until the execution starts."""
     user_lookup: asyncio.Task[JobUser] | None = None
+    cgroup: RunCgroup | None = None
     http_task: asyncio.Task[HttpOutcome] | None = None
     pipe: int = -1
     """The descriptor from which the output is read, or -1."""

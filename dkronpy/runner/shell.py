@@ -10,8 +10,8 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping, Set
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Set
+from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -34,10 +34,11 @@ from dkronpy.runner.run_files import RunFiles
 from dkronpy.runner.secret_values import KEY_VARIABLE
 from dkronpy.runner.spool import SpoolOutput
 from dkronpy.runner.system import process
+from dkronpy.runner.system.cgroups import RunCgroup
 from dkronpy.runner.system.env_file import read_env_file
 from dkronpy.runner.system.libc import create_memory_file
 from dkronpy.runner.system.mounts import Mounts, touches_drive
-from dkronpy.runner.system.priority import apply_limits
+from dkronpy.runner.system.priority import OomScore, apply_limits
 from dkronpy.runner.system.process import SpawnedChild, UnixAccount
 from dkronpy.runner.system.users import JobUser, look_up_user, needs_user_lookup
 
@@ -101,6 +102,7 @@ class Launcher:
         self._directories = directories
         self._files = files
         self._mounts = Mounts()
+        self._oom_score = OomScore()
 
     async def prepare(self, config: ShellConfig, dispatch: Dispatch) -> JobUser:
         """Look up the job's user and read its `env_file`, which may both hang. Raises NotStartedError."""
@@ -115,7 +117,13 @@ class Launcher:
         return {"PATH": self._base_env.get("PATH") or "/usr/bin:/bin"} if config.clean_env else self._base_env
 
     def launch(
-        self, config: ShellConfig, dispatch: Dispatch, login: JobUser, mark: str, output: SpoolOutput
+        self,
+        config: ShellConfig,
+        dispatch: Dispatch,
+        login: JobUser,
+        mark: str,
+        output: SpoolOutput,
+        cgroup: RunCgroup | None,
     ) -> SpawnedChild:
         """Start the command, with `mark` in its environment to identify its processes. Raises NotStartedError."""
         drives = self._mounts.network_drives()
@@ -144,12 +152,15 @@ class Launcher:
                 preferred = variables.get("PWD", "")
             env["PWD"] = cwd
         env[process.MARK_VARIABLE] = mark
-        for field, problem in config.limits.mistakes:
-            output.add_note(f"{field} is ignored: {problem}")
-        limit = partial(_limit_process, config.limits) if config.limits.first_option else None
+        for note in _describe_ignored_limits(config.limits, cgroup):
+            output.add_note(note)
+        is_limited = config.limits.first_option or (cgroup is not None and cgroup.has_limits)
+        limit = partial(_limit_process, config.limits, cgroup) if is_limited else None
         start = _SpawnRequest(build_argv(config, dispatch), env, cwd, preferred, config.payload, login.account, limit)
         try:
-            return self._spawn(start, config, may_hang=_may_hang(start, drives))
+            may_hang = _may_hang(start, drives)
+            with nullcontext() if cgroup is None or is_limited else cgroup.entered(), self._oom_score.raised():
+                return self._spawn(start, config, may_hang=may_hang)
         except NotStartedError as error:
             if config.script is None or error.exit_code != 127:
                 raise
@@ -211,7 +222,17 @@ class _SpawnRequest(NamedTuple):
     """What the process calls before it changes its user. The script doesn't get it."""
 
 
-def _limit_process(limits: ProcessLimits) -> None:
+def _describe_ignored_limits(limits: ProcessLimits, cgroup: RunCgroup | None) -> Iterator[str]:
+    for field, problem in limits.mistakes:
+        yield f"{field} is ignored: {problem}"
+    for option, file in (("cpu_limit", "cpu.max"), ("max_processes", "pids.max")):
+        if getattr(limits, option) and not (cgroup and cgroup.enforces(file)):
+            yield f"{option} has no effect, because this node has no cgroup for it: its unit needs Delegate=yes"
+
+
+def _limit_process(limits: ProcessLimits, cgroup: RunCgroup | None) -> None:
+    if cgroup is not None:
+        cgroup.join()
     for problem in apply_limits(limits):
         command.print_note(problem)
 

@@ -10,7 +10,7 @@ import logging
 import os
 import signal
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -23,10 +23,13 @@ from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duratio
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.crash_report import describe_exception, describe_runner_death, signal_name
 from dkronpy.runner.journal import Exited, Spawned, Stopping
+from dkronpy.runner.limit_watcher import LimitWatcher
 from dkronpy.runner.local_execution import LocalExecution
 from dkronpy.runner.secret_values import KEY_VARIABLE, restore_mask
 from dkronpy.runner.shell import Launcher
 from dkronpy.runner.system import process
+from dkronpy.runner.system.cgroups import RunCgroup, remove_cgroups
+from dkronpy.runner.system.delegation import find_claimed_cgroup
 from dkronpy.runner.system.process import PipeWatcher
 from dkronpy.runner.system.users import JobUser
 from dkronpy.runner.system.watch import ProcessWatch
@@ -36,7 +39,6 @@ log = logging.getLogger(__name__)
 
 _STOP_CHECK_INTERVAL_SECONDS: Final = 0.1
 _KILL_TIMEOUT_NS: Final = SECOND  # how long killed processes get to disappear
-_MEMORY_CHECK_INTERVAL_SECONDS: Final = 1.0
 _DISCARD_INTERVAL_SECONDS: Final = 0.1
 _DISCARD_CHUNK_BYTES: Final = 64 << 10
 _EXECUTOR_EXTRA_GRACE_NS: Final = 10 * SECOND
@@ -112,13 +114,14 @@ class ProcessSupervisor:
         """The executions whose main process has ended since the last `poll`."""
         self._unwatched: list[LocalExecution] = []
         """The executions whose pipe the next `poll` begins to watch. A very short job has closed its pipe by then."""
-        self._memory_limited: set[LocalExecution] = set()
+        self._limits = LimitWatcher(self._on_memory_exceeded)
+        self._cgroup_root = find_claimed_cgroup()
+        self._cgroup_prefix = f"run-{self._spool_id}-"
         self._with_output_file: set[LocalExecution] = set()
         """Executions whose output other processes can read as a file."""
         self._exit_code_tasks: set[asyncio.Task[int | None]] = set()
         self._discarded_pipes: set[int] = set()
         self._discarding_done = asyncio.Event()
-        self._memory_check_scheduled = False
         process.raise_file_limit()
         process.become_subreaper()
         self._loop.add_signal_handler(signal.SIGIO, self._serve_readers)
@@ -127,7 +130,9 @@ class ProcessSupervisor:
         """Start the main process of an execution. If that fails, the execution has ended."""
         try:
             login = JobUser() if execution.user_lookup is None else execution.user_lookup.result()
-            child = self._launcher.launch(config, dispatch, login, self._mark(execution), execution.output)
+            self._create_cgroup(execution)
+            mark = self._mark(execution)
+            child = self._launcher.launch(config, dispatch, login, mark, execution.output, execution.cgroup)
         except NotStartedError as error:
             node_fault = isinstance(error.__cause__, OSError) and error.__cause__.errno in _NODE_FAULT_ERRNOS
             self._listener.on_finished(
@@ -147,6 +152,7 @@ class ProcessSupervisor:
 
     def adopt(self, execution: LocalExecution, same_boot: bool) -> None:
         """Take over an execution from an earlier runner, or find out that it has ended."""
+        execution.cgroup = self._find_cgroup(execution)
         spawned = execution.spawned
         if spawned is None and same_boot:
             # The runner died just before it started the process, or before it recorded the start.
@@ -157,7 +163,9 @@ class ProcessSupervisor:
         if spawned is None or spawned.main is None or not same_boot:
             self._listener.on_finished(execution, ExecutionState.LOST, None, self._lost_error)
             return
-        members = process.find_process_tree(process.list_processes(), spawned.main, self._mark(execution))
+        members = process.find_process_tree(
+            process.list_processes(), spawned.main, self._mark(execution), execution.cgroup
+        )
         execution.pipe = process.reopen_pipe(members, spawned.pipe)
         if execution.accepted.secrets and execution.pipe >= 0:
             if (mask := restore_mask(execution.accepted.secrets, process.find_variable(members, KEY_VARIABLE))) is None:
@@ -194,8 +202,15 @@ class ProcessSupervisor:
         self._listener.on_stopping(execution, Stopping(execution.id, state, error, kill_at))
         if grace or hosted:
             first = signal.SIGTERM if grace else signal.SIGINT
-            self._track_pids(execution, process.signal_process_tree(main, self._mark(execution), first))
+            self._track_pids(
+                execution, process.signal_process_tree(main, self._mark(execution), execution.cgroup, first)
+            )
         self._set_timer(execution)
+
+    def remove_cgroups_except(self, ids: Collection[str]) -> None:
+        """Remove the cgroups that dead runners have left, except those of these executions."""
+        if self._cgroup_root is not None:
+            remove_cgroups(self._cgroup_root, self._cgroup_prefix, ids)
 
     async def discard_leftover_output(self) -> None:
         """Keep reading the output of processes that were left behind. They would hang on a full pipe."""
@@ -236,6 +251,23 @@ class ProcessSupervisor:
         """Return the value of the environment variable that identifies the execution's processes."""
         return f"{self._spool_id}-{execution.id}"
 
+    def _find_cgroup(self, execution: LocalExecution) -> RunCgroup | None:
+        """Return the execution's cgroup, which need not exist, or None if this node has no cgroups."""
+        if self._cgroup_root is None:
+            return None
+        accepted = execution.accepted
+        path = self._cgroup_root / f"{self._cgroup_prefix}{execution.id}"
+        return RunCgroup(path, accepted.memory, accepted.cpus, accepted.processes, accepted.nice)
+
+    def _create_cgroup(self, execution: LocalExecution) -> None:
+        if (cgroup := self._find_cgroup(execution)) is not None:
+            try:
+                cgroup.create()
+            except OSError as error:
+                log.warning("a run of %s gets no cgroup: %s", execution.key[0], error)
+            else:
+                execution.cgroup = cgroup
+
     def _make_spawned(self, execution: LocalExecution, at: TimeNs, main: process.MainProcess, pipe: int) -> Spawned:
         timeout = execution.accepted.timeout
         deadline = time.monotonic_ns() + timeout if timeout else 0
@@ -249,9 +281,7 @@ class ProcessSupervisor:
 
     def _watch(self, execution: LocalExecution) -> None:
         self._watch_output(execution)
-        if execution.accepted.memory:
-            self._memory_limited.add(execution)
-            self._check_memory_later()
+        self._limits.add(execution)
         self._set_timer(execution)
 
     def _set_timer(self, execution: LocalExecution) -> None:
@@ -310,7 +340,9 @@ class ProcessSupervisor:
         if execution.exited is not None:
             self._wait_for_tree(execution)
         elif execution.main is not None:
-            self._track_pids(execution, process.kill_process_tree(execution.main, self._mark(execution)))
+            self._track_pids(
+                execution, process.kill_process_tree(execution.main, self._mark(execution), execution.cgroup)
+            )
 
     def _track_pids(self, execution: LocalExecution, pids: Sequence[int]) -> None:
         """Attribute these pids to the execution, so that their usage counts if their parent dies and the runner reaps
@@ -351,11 +383,11 @@ class ProcessSupervisor:
         grace_left = execution.stopping.kill_at - time.monotonic_ns()
         mark = self._mark(execution)
         if grace_left <= 0:
-            self._track_pids(execution, process.kill_process_tree(main, mark))
+            self._track_pids(execution, process.kill_process_tree(main, mark, execution.cgroup))
         # A zombie child of the runner counts, too: its resource usage is only known after `reap`.
         if grace_left > -_KILL_TIMEOUT_NS and any(
             member.alive or member.parent == os.getpid()
-            for member in process.find_process_tree(process.list_processes(), main, mark)
+            for member in process.find_process_tree(process.list_processes(), main, mark, execution.cgroup)
         ):
             self._cancel_timer(execution)
             execution.timer = self._loop.call_later(_STOP_CHECK_INTERVAL_SECONDS, self._wait_for_tree, execution)
@@ -364,7 +396,7 @@ class ProcessSupervisor:
 
     def _drain_and_finish(self, execution: LocalExecution) -> None:
         """Read the output to its end. Usually there is nothing more to wait for."""
-        self._memory_limited.discard(execution)
+        self._limits.discard(execution)
         self._cancel_timer(execution)
         self._read_rest(execution)
         if execution.pipe < 0 or execution.exited is None:
@@ -402,8 +434,13 @@ class ProcessSupervisor:
         code = execution.exited.code if execution.exited else None
         # Shells report the end by signal N as exit code 128 + N.
         exit_code = code if code is None or code >= 0 else 128 - code
+        if execution.cgroup is not None:
+            execution.usage = execution.cgroup.measure_usage(execution.usage)
         if execution.stopping is not None:
             self._listener.on_finished(execution, execution.stopping.state, exit_code, execution.stopping.error)
+        elif code != 0 and (explained := _explain_by_cgroup(execution)):
+            state, error = explained
+            self._listener.on_finished(execution, state, exit_code, error)
         elif code is None:
             self._listener.on_finished(execution, ExecutionState.LOST, None, self._lost_error)
         elif code < 0:
@@ -433,21 +470,23 @@ class ProcessSupervisor:
         if not self._discarded_pipes:
             self._discarding_done.set()
 
-    def _check_memory_later(self) -> None:
-        if self._memory_limited and not self._memory_check_scheduled:
-            self._memory_check_scheduled = True
-            self._loop.call_later(_MEMORY_CHECK_INTERVAL_SECONDS, self._check_memory)
-
-    def _check_memory(self) -> None:
-        self._memory_check_scheduled = False
+    def _on_memory_exceeded(self, execution: LocalExecution, used: int) -> None:
         self.poll()  # so that a process that has just ended isn't reported as killed
-        all_processes = process.list_processes()
-        for execution in list(self._memory_limited):
-            limit = execution.accepted.memory
-            if execution.main is None or execution.exited is not None:
-                continue
-            used = sum(member.rss for member in process.find_process_tree(all_processes, execution.main))
-            if used > limit:
-                error = f"used {used >> 10} KiB of memory, more than its mem_limit of {limit >> 10} KiB"
-                self.stop(execution, ExecutionState.KILLED, error, 0)
-        self._check_memory_later()
+        if execution.exited is None:
+            error = f"used {used >> 10} KiB of memory, more than its mem_limit of {execution.accepted.memory >> 10} KiB"
+            self.stop(execution, ExecutionState.KILLED, error, 0)
+
+
+def _explain_by_cgroup(execution: LocalExecution) -> tuple[ExecutionState, str] | None:
+    """Return the state and the error of an execution that didn't succeed, if its cgroup knows the reason."""
+    if (cgroup := execution.cgroup) is None:
+        return None
+    accepted = execution.accepted
+    events = cgroup.read_counters("memory.events")
+    if events.get("oom_kill"):
+        if accepted.memory and events["oom"]:
+            return ExecutionState.KILLED, f"needed more than its mem_limit of {accepted.memory >> 10} KiB"
+        return ExecutionState.FAILED, "Linux killed a process of the run, because the node ran out of memory"
+    if accepted.processes and cgroup.read_counters("pids.events").get("max"):
+        return ExecutionState.FAILED, f"tried to have more than its max_processes of {accepted.processes}"
+    return None

@@ -146,7 +146,7 @@ def _show_local_nodes(context: CommandContext, *, wait: bool) -> ExitCode:
 def _describe_local_node(node: LocalStatus) -> list[str]:
     state = "has joined, and can be reached." if node.is_healthy else "is unhealthy:"
     title = f"This machine's {'server' if node.server else 'agent'} {node.node} {state}"
-    return [title, *(f"  {text}" for text in (*node.closed, *node.issues, *node.warnings))]
+    return [title, *(f"  {text}" for text in (*node.closed, *node.issues, *node.warnings, node.enforcement) if text)]
 
 
 def _describe_pause(pause: Pause) -> str:

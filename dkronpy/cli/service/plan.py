@@ -197,8 +197,10 @@ def plan_units(
 
 
 def _for_user(unit: str, layout: ServiceLayout, settings: Path) -> str:
-    """Adapt a unit to a user's own systemd, which can neither change users nor build the sandbox."""
-    privileged = re.compile(r"User|Group|\w+Directory|NoNew|Capability|Protect|Lock|Restrict|Wants|After")
+    """Adapt a unit to a user's own systemd, which lacks the privileges for these lines."""
+    privileged = re.compile(
+        r"User|Group|\w+Directory|NoNew|Capability|Protect|Lock|Restrict|Wants|After|OOMScore|ExecStopPost"
+    )
     text = "".join(f"{line}\n" for line in _directives(unit) if not privileged.match(line))
     text = text.replace(str(ServiceLayout.data), f"{layout.data} --config {settings}")
     return text.replace(str(ServiceLayout.program), str(layout.program)).replace("multi-user.", "default.")

@@ -30,6 +30,8 @@ class LocalStatus(msgspec.Struct, frozen=True):
     closed: list[str]
     issues: list[str]
     warnings: list[str]
+    enforcement: str = ""
+    """How the node enforces the limits of its runs. Nodes up to 0.3.0 don't say."""
 
     @property
     def is_healthy(self) -> bool:

@@ -1,13 +1,52 @@
-"""Gives a job's process its priority and its limits of setrlimit(2)."""
+"""Gives a job's process its priority, its limits of setrlimit(2), and its place in line when memory runs out."""
 
 from __future__ import annotations
 
+import logging
 import os
 import resource
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from typing import Final
 
 from dkronpy.core.options.process_limits import UNLIMITED, ProcessLimits, Ulimit
+
+log = logging.getLogger(__name__)
+
+_JOB_OOM_SCORE_OFFSET: Final = 500
+"""Linux treats a job as if it used half of the machine's memory more. The units lower the agent's score by as much."""
+_MAX_OOM_SCORE: Final = 1000
+
+
+class OomScore:
+    """Makes Linux kill jobs before the node's own processes. Raising a score needs no privilege, and nor does going
+    back to the inherited one."""
+
+    def __init__(self) -> None:
+        self._file = -1
+        self._own = b""
+        try:
+            # The file stays open, because it belongs to root once the runner has acted as another user.
+            file = os.open("/proc/self/oom_score_adj", os.O_RDWR | os.O_CLOEXEC)
+            self._own = os.read(file, 16)
+            os.write(file, self._own)
+        except OSError as error:
+            log.warning("jobs may outlive the runner if memory runs out: can't set oom_score_adj: %s", error.strerror)
+        else:
+            self._file = file
+
+    @contextmanager
+    def raised(self) -> Generator[None]:
+        """Give the runner the score of jobs for a moment, so that the process that it starts inherits it."""
+        if self._file < 0:
+            yield
+            return
+        os.write(self._file, b"%d" % min(int(self._own) + _JOB_OOM_SCORE_OFFSET, _MAX_OOM_SCORE))
+        try:
+            yield
+        finally:
+            os.write(self._file, self._own)
 
 
 def apply_limits(limits: ProcessLimits) -> Iterator[str]:

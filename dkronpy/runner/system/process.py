@@ -21,6 +21,7 @@ from dkronpy.core.model.runs.execution import Usage
 from dkronpy.runner.command import change_user, print_note
 from dkronpy.runner.system import libc
 from dkronpy.runner.system.capabilities import as_owner
+from dkronpy.runner.system.cgroups import RunCgroup
 from dkronpy.runner.system.usage import measure_usage
 
 log = logging.getLogger(__name__)
@@ -33,7 +34,6 @@ _RESET_SIGNALS: Final = (signal.SIGPIPE, signal.SIGXFSZ, signal.SIGINT, signal.S
 _INACCESSIBLE_ERRORS: Final = (FileNotFoundError, ProcessLookupError, PermissionError)
 """The errors from reading /proc if the process has ended, or belongs to a user whom the runner can't become."""
 _TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
-_PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
 _PR_SET_CHILD_SUBREAPER: Final = 36
 
 
@@ -46,14 +46,13 @@ class UnixAccount(NamedTuple):
 
 
 class ProcessInfo(NamedTuple):
-    """A process in /proc. Its start time, `ticks`, tells it from others with the same pid. `rss` is in bytes."""
+    """A process in /proc. Its start time, `ticks`, tells it from others with the same pid."""
 
     pid: int
     parent: int
     group: int
     session: int
     ticks: int
-    rss: int
     alive: bool
     """False if it is a zombie: it has ended, but has not been reaped."""
     stopped: bool = False
@@ -218,30 +217,35 @@ def find_process(pid: int) -> ProcessInfo | None:
         group=int(fields[2]),
         session=int(fields[3]),
         ticks=int(fields[19]),
-        rss=int(fields[21]) * _PAGE_BYTES,
         alive=fields[0] not in {b"Z", b"X"},
         stopped=fields[0] == b"T",
     )
 
 
-def list_processes() -> list[ProcessInfo]:
-    candidates = (find_process(int(name)) for name in os.listdir("/proc") if name.isdigit())
+def list_processes(known: Sequence[ProcessInfo] = ()) -> list[ProcessInfo]:
+    """Return the machine's processes. Those that are `known` are not read again."""
+    by_pid = {process.pid: process for process in known}
+    candidates = (by_pid.get(pid) or find_process(pid) for pid in map(int, filter(str.isdigit, os.listdir("/proc"))))
     return [process for process in candidates if process is not None]
 
 
-def find_process_tree(all_processes: Sequence[ProcessInfo], main: MainProcess, mark: str = "") -> list[ProcessInfo]:
-    """Return the processes of the execution that started with `main`: those in its process group or session or marked
-    with `mark`, and all their descendants. The main process comes first.
+def find_process_tree(
+    all_processes: Sequence[ProcessInfo], main: MainProcess, mark: str = "", cgroup: RunCgroup | None = None
+) -> list[ProcessInfo]:
+    """Return the processes of the execution that started with `main`: those in its process group, session or cgroup or
+    marked with `mark`, and all their descendants. The main process comes first.
     """
     # The kernel doesn't reuse the number of a group or session that has members. So if another process has this pid,
     # the group and the session are gone.
     reused = any(process.pid == main.pid and not main.matches(process) for process in all_processes)
     variable = f"{MARK_VARIABLE}={mark}".encode() if mark else b""
+    contained = set(cgroup.list_pids() if cgroup else ())
     members: dict[int, ProcessInfo] = {}
     frontier = [
         process
         for process in all_processes
         if (not reused and main.pid in (process.pid, process.group, process.session))
+        or process.pid in contained
         or (variable and _has_variable(process.pid, variable))
     ]
     while frontier:
@@ -259,10 +263,10 @@ def find_main_process(mark: str) -> MainProcess | None:
     return None if oldest is None else MainProcess(oldest.pid, oldest.ticks, oldest.ticks)
 
 
-def signal_process_tree(main: MainProcess, mark: str, signum: signal.Signals) -> list[int]:
+def signal_process_tree(main: MainProcess, mark: str, cgroup: RunCgroup | None, signum: signal.Signals) -> list[int]:
     """Send a signal to every live process of an execution, and return their pids. The main process's group comes first,
     then the others one by one. Stopped processes are resumed, so that they can handle the signal."""
-    members = find_process_tree(list_processes(), main, mark)
+    members = find_process_tree(list_processes(), main, mark, cgroup)
     main_exists = bool(members) and main.matches(members[0])
     if main_exists:
         _send_signal(os.killpg, main.pid, signum)
@@ -275,14 +279,16 @@ def signal_process_tree(main: MainProcess, mark: str, signum: signal.Signals) ->
     return [process.pid for process in alive]
 
 
-def kill_process_tree(main: MainProcess, mark: str) -> list[int]:
+def kill_process_tree(main: MainProcess, mark: str, cgroup: RunCgroup | None) -> list[int]:
     """Kill every process of an execution, including those that start meanwhile. Returns their pids."""
     killed: list[int] = []
     for _ in range(3):
-        signalled = signal_process_tree(main, mark, signal.SIGKILL)
+        signalled = signal_process_tree(main, mark, cgroup, signal.SIGKILL)
         if not signalled:
             break
         killed += signalled
+    if cgroup is not None:
+        cgroup.kill()
     return killed
 
 

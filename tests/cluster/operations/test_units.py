@@ -192,6 +192,14 @@ def test_limits_end_all_processes_of_another_user(machine: Machine) -> None:
     assert machine.sh("pgrep -l -u team-b || true") == ""
 
 
+def test_each_run_gets_a_cgroup_in_the_delegated_one(machine: Machine) -> None:
+    assert "each run gets a cgroup" in machine.systemd.run("/opt/dkron/bin/dkron", "status", "--local", check=False)
+    for user in ("", "team-a"):
+        own = machine.output(f"cgroup-{user}", "sed -n 's/^0:://p' /proc/self/cgroup", su=user).strip()
+        assert own.startswith("/system.slice/dkron-server.service/run-")
+        machine.wait_for(f"test ! -e /sys/fs/cgroup{own}")
+
+
 def test_a_run_of_another_user_outlives_the_agent_and_the_runner(machine: Machine) -> None:
     machine.call("PUT", "/v1/secrets/word", {"value": "open sesame"})
     command = "echo before; touch ~/began; until [ -e ~/go ]; do sleep 0.1; done; echo $WORD; tail -n 1 output.txt"

@@ -77,7 +77,7 @@ _FILES: Final = {
 }
 
 
-def _control_groups() -> Path:
+def own_control_group() -> Path:
     """Return this process's directory among the control groups of version 2."""
     mounts = (line.split() for line in Path("/proc/self/mounts").read_text().splitlines())
     root = next((place for _, place, kind, *_ in mounts if kind == "cgroup2"), "/missing")
@@ -86,7 +86,7 @@ def _control_groups() -> Path:
 
 needs_systemd = [
     pytest.mark.needs("systemd"),
-    pytest.mark.skipif(not os.access(_control_groups(), os.W_OK), reason="systemd needs a control group of its own"),
+    pytest.mark.skipif(not os.access(own_control_group(), os.W_OK), reason="systemd needs a control group of its own"),
 ]
 
 
@@ -98,7 +98,7 @@ class Systemd(Server):
     def __init__(self, folder: Path, shared: Sequence[Path] = ()) -> None:
         super().__init__(folder, *map(str, shared))
         self.bin = folder / "bin"
-        self._group = _control_groups() / f"dkronpy-test-{uuid.uuid4().hex}"
+        self._group = own_control_group() / f"dkronpy-test-{uuid.uuid4().hex}"
         for name in ("root", "bin", "var/log/journal", "home"):
             (folder / name).mkdir(parents=True)
         for name, text in _FILES.items():

@@ -85,8 +85,8 @@ def test_a_torn_record_ends_the_journal_and_later_appends_are_kept(path: Path, d
     journal.close()
     with path.open("r+b") as file:
         if damage == "cut":
-            file.seek(end - 3)
-            file.write(b"\0\0\0")
+            file.seek(end - 20)
+            file.write(bytes(20))
         elif damage == "flipped":
             file.seek(kept + 12)
             file.write(b"\xff")

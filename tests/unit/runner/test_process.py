@@ -12,7 +12,7 @@ from dkronpy.runner.system.process import MainProcess, ProcessInfo, find_process
 
 
 def made(pid: int, parent: int = 1, group: int = 0, session: int = 0, ticks: int = 5) -> ProcessInfo:
-    return ProcessInfo(pid, parent, group or pid, session or group or pid, ticks, 0, True)
+    return ProcessInfo(pid, parent, group or pid, session or group or pid, ticks, True)
 
 
 LEADER = made(100)
@@ -57,7 +57,6 @@ def test_finding_this_process():
     assert own is not None
     assert (own.parent, own.group, own.session) == (os.getppid(), os.getpgrp(), os.getsid(0))
     assert own.alive
-    assert own.rss > 1 << 20
     assert own.pid in {p.pid for p in list_processes()}
     assert find_process(2**22 + 1) is None
 
