@@ -84,7 +84,11 @@ class SecretMask:
             start = data.find(needle)
             while start >= 0:
                 spans.append((start, start + len(needle)))
-                start = data.find(needle, start + 1)
+                step = data.find(needle, start + 1) - start
+                # A repetitive secret may match at every byte. Matches that two others cover are skipped.
+                while 0 < 2 * step < len(needle) and data.startswith(needle, start + 2 * step):
+                    step *= 2
+                start += step
         return sorted(spans)
 
     def _find_partial_secret(self, data: bytes) -> int:

@@ -74,6 +74,10 @@ def test_a_secret_that_is_json_itself_is_masked() -> None:
         assert SecretMask([secret]).mask_json(f'{{"login":{compact}}}') == '"***"'
 
 
+def test_a_long_repetitive_secret_is_masked_as_a_whole() -> None:
+    assert SecretMask(["a" * 20_000]).feed(b"x" + b"a" * 1_000_000 + b"y", last=True) == b"x***y"
+
+
 def test_short_secrets_are_shown() -> None:
     assert masked(b"abc", "abc") == b"abc"
 
