@@ -1,4 +1,4 @@
-"""Keeps up the limits of running executions: restores those of their cgroups, and measures the memory of executions
+"""Keeps up the limits of running executions: completes those of their cgroups, and measures the memory of executions
 whose `mem_limit` the kernel doesn't enforce."""
 
 from __future__ import annotations
@@ -34,7 +34,9 @@ class LimitWatcher:
         self._processes_expire_at = 0.0
 
     def add(self, execution: LocalExecution) -> None:
-        if execution.accepted.memory or (execution.cgroup is not None and execution.cgroup.has_limits):
+        if (cgroup := execution.cgroup) is not None:
+            cgroup.complete_limits()
+        if execution.accepted.memory or (cgroup is not None and cgroup.has_limits):
             self._watched.add(execution)
             self._check_within(0)
 
@@ -54,7 +56,7 @@ class LimitWatcher:
         polled: list[LocalExecution] = []
         for execution in self._watched:
             if (cgroup := execution.cgroup) is not None:
-                cgroup.restore_limits()
+                cgroup.complete_limits()
             if execution.accepted.memory and not (cgroup and cgroup.limits_memory):
                 polled.append(execution)
         if polled:

@@ -226,7 +226,7 @@ def _describe_ignored_limits(limits: ProcessLimits, cgroup: RunCgroup | None) ->
     for field, problem in limits.mistakes:
         yield f"{field} is ignored: {problem}"
     for option, file in (("cpu_limit", "cpu.max"), ("max_processes", "pids.max")):
-        if getattr(limits, option) and not (cgroup and cgroup.enforces(file)):
+        if getattr(limits, option) and not (cgroup and cgroup.read(file)):
             yield f"{option} has no effect, because this node has no cgroup for it: its unit needs Delegate=yes"
 
 

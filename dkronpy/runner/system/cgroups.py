@@ -102,26 +102,29 @@ class RunCgroup(Cgroup):
         return bool(self._limits)
 
     def create(self) -> None:
-        """Raises OSError."""
+        """Create the cgroup, without the limits on the processor: the runner waits for the first steps of the job's
+        process, so they must not be slow. Raises OSError."""
         self.path.mkdir(exist_ok=True)
         self.write("cgroup.max.depth", 0)  # Cgroups of the job's own could keep the controllers from being taken back.
-        self.restore_limits()
-        self.limits_memory = self.enforces("memory.max")
+        for name in self._limits:
+            if not name.startswith("cpu."):
+                self._write_limit(name)
+        self.limits_memory = "memory.max" in self._written
 
-    def enforces(self, name: str) -> bool:
-        return name in self._written
+    def complete_limits(self) -> None:
+        """Write the limits that the cgroup lacks, because it is new or its agent was restarted."""
+        for name in self._limits:
+            self._write_limit(name)
 
-    def restore_limits(self) -> None:
-        """Write the limits that the cgroup lacks, for example because its agent was restarted."""
-        for name, value in self._limits.items():
-            try:
-                inode = os.stat(f"{self.path}/{name}").st_ino
-            except OSError:
-                inode = 0
-            if inode != self._written.get(name):
-                self.limits_memory &= name != "memory.max"
-                if self.try_write(name, value):
-                    self._written[name] = inode
+    def _write_limit(self, name: str) -> None:
+        try:
+            inode = os.stat(f"{self.path}/{name}").st_ino
+        except OSError:
+            inode = 0
+        if inode != self._written.get(name):
+            self.limits_memory &= name != "memory.max"
+            if self.try_write(name, self._limits[name]):
+                self._written[name] = inode
 
     def join(self) -> None:
         """Move the calling process here. Raises OSError."""

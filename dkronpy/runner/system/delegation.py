@@ -57,7 +57,7 @@ def _hand_out_controllers(unit: Cgroup, stack: ExitStack) -> None:
     unit.move_processes(unit.path / NODE_CGROUP)  # including the runners and jobs of a release that used no cgroups
     if controllers := _FALLBACKS_BY_CONTROLLER.keys() & unit.read("cgroup.controllers").split():
         command = ("/bin/sh", "-c", _RELEASE_SCRIPT, "release-controllers", *(f"-{name}" for name in controllers))
-        stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, cwd=unit.path))
+        stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, cwd=unit.path, env={}))
         unit.write("cgroup.subtree_control", " ".join(f"+{name}" for name in controllers))
 
 

@@ -37,12 +37,13 @@ def test_limits_come_back_with_their_controllers(tmp_path: Path) -> None:
     cgroup = limited(tmp_path)
     replace_files(tmp_path, dict.fromkeys((*LIMITS, "cgroup.max.depth"), ""))
     cgroup.create()
-    cgroup.restore_limits()
+    assert (cgroup.read("pids.max"), cgroup.read("cpu.max")) == ("7", "")
+    cgroup.complete_limits()
     assert {name: cgroup.read(name) for name in LIMITS} == LIMITS
     assert cgroup.limits_memory
     kept = [(tmp_path / name).rename(tmp_path / f"old-{name}") for name in LIMITS]  # so that no inode is used again
     replace_files(tmp_path, dict.fromkeys(LIMITS, ""))
-    cgroup.restore_limits()
+    cgroup.complete_limits()
     assert [cgroup.read(name) for name in LIMITS] == [path.read_text() for path in kept]
     assert not cgroup.limits_memory, "the new controller doesn't count what the run had before"
 
@@ -52,7 +53,6 @@ def test_without_controllers_nothing_is_enforced(tmp_path: Path) -> None:
     replace_files(tmp_path, {"cgroup.max.depth": ""})
     cgroup.create()
     assert not cgroup.limits_memory
-    assert not any(map(cgroup.enforces, LIMITS))
     assert cgroup.measure_usage(Usage(5, 6)) == Usage(5, 6)
 
 
