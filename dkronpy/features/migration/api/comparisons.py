@@ -24,6 +24,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import DurationNs, parse_duration
 from dkronpy.features.migration.api import schemas
+from dkronpy.features.migration.api.redaction import ChainRedaction
 from dkronpy.features.migration.compare import assessment
 from dkronpy.features.migration.model.comparison import ComparisonRecord
 from dkronpy.features.migration.model.migration import Observation
@@ -44,7 +45,7 @@ class _ObservationsRequest(msgspec.Struct, forbid_unknown_fields=True):
 _TIME_FIELDS: Final = ("since", "until", "runs.started", "runs.fire", "runs.finished")
 _LIMITS: Final[dict[str, JsonObject | None]] = {
     "observations": {"required": ["job", "since", "until"]},
-    **{f"observations.{field}": None for field in ("problem", "changed", "unrecorded", "obstacle")},
+    **{f"observations.{field}": None for field in ("problem", "changed", "unrecorded", "start_check")},
     **{f"observations.{field}": {"format": "int64", "minimum": 0} for field in _TIME_FIELDS},
     **{f"observations.{field}": {"maxLength": _MAX_NODE_CHARS} for field in ("node", "runs.node")},
 }
@@ -72,12 +73,10 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
             jobs = [self._require_compared(request, name) for name in names]
         else:
             jobs = [job.value for job in self._context.jobs(request) if self._is_compared(job.value)]
-        assessments, _ = await self._assess(jobs, agreed_for())
+        assessments, _ = await self._assess(request, jobs, agreed_for())
         jobs.sort(key=lambda job: (assessments[job.name].rank, job.name))
-        return [
-            schemas.describe_comparison(job, get_migration(self._mirror, job.name), assessments[job.name])
-            for job in jobs
-        ]
+        redaction = ChainRedaction(self._mirror, self._visibility_of(request))
+        return [schemas.describe_comparison(job, redaction.migration(job), assessments[job.name]) for job in jobs]
 
     @route("GET /v1/jobs/{job}/comparison", Permission.VIEW, errors=[503])
     async def get_comparison(
@@ -85,9 +84,9 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
     ) -> schemas.ComparisonDetailsSchema:
         """How the job compares with its old scheduler, with each machine and the newest differences."""
         job = self._require_compared(request, name)
-        assessments, records = await self._assess([job], agreed_for())
+        assessments, records = await self._assess(request, [job], agreed_for())
         output = self._visibility_of(request).allows(Permission.OUTPUT, job.name)
-        migration = get_migration(self._mirror, job.name)
+        migration = ChainRedaction(self._mirror, self._visibility_of(request)).migration(job)
         return schemas.describe_details(job, migration, assessments[job.name], records.get(job.name), output=output)
 
     @route("POST /v1/comparisons", Permission.EDIT, errors=[404, 503, 507])
@@ -137,19 +136,21 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         return job.shadow or get_migration(self._mirror, job.name) is not None
 
     async def _assess(
-        self, jobs: list[Job], agreed_for: DurationNs
+        self, request: Request, jobs: list[Job], agreed_for: DurationNs
     ) -> tuple[dict[str, assessment.Assessment], Mapping[str, ComparisonRecord]]:
         """Return each job's assessment, and the records behind it. A dependent job is assessed by its root jobs."""
         roots = {job.name: self._find_roots(job) for job in jobs}
         all_roots = {root.name: root for some in roots.values() for root in some}
         records = await self._comparisons.read_records(list(all_roots) if len(all_roots) <= _MAX_SINGLE_READS else None)
         now = self._now()
+        redaction = ChainRedaction(self._mirror, self._visibility_of(request))
         assessments = dict.fromkeys(all_roots, assessment.NO_COUNTERPART)
         for name, job in all_roots.items():
             if (migration := get_migration(self._mirror, name)) is not None:
                 moved = (step.name for step in chain_of(self._mirror, job) if get_migration(self._mirror, step.name))
                 states = {step: state_of(self._mirror, step) for step in sorted(moved)}
-                assessments[name] = assessment.assess(job, migration, records.get(name), states, agreed_for, now)
+                found = assessment.assess(job, migration, records.get(name), states, agreed_for, now)
+                assessments[name] = redaction.assessment(job, found)
         for job in jobs:
             if job.parents:
                 assessments[job.name] = assessment.assess_dependent(assessments[root.name] for root in roots[job.name])

@@ -22,6 +22,7 @@ from dkronpy.core.model.auth.roles import Permission, find_refusals
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Time
+from dkronpy.features.migration.api.redaction import ChainRedaction
 from dkronpy.features.migration.compare.assessment import runs_nowhere
 from dkronpy.features.migration.compare.readiness import find_blocker
 from dkronpy.features.migration.model.migration import Counterpart, Migration, OldScheduler
@@ -110,7 +111,7 @@ class CutoverRoutes(ContextResource, tag="jobs"):
     async def moves(self, request: Request) -> list[MoveSchema]:
         """The jobs that have a counterpart at an old scheduler, and who runs them. Sorted by name."""
         jobs = self._visibility_of(request).jobs
-        return [describe_migration(job, record) for job, record in migrating_jobs(self._mirror) if job.name in jobs]
+        return [self._describe(request, job.name) for job, _ in migrating_jobs(self._mirror) if job.name in jobs]
 
     @route("PUT /v1/jobs/{job}/counterpart", Permission.ADMIN, errors=[409, 503, 507])
     async def set_counterpart(self, request: Request, job: WritableJob, body: _CounterpartBody) -> None:
@@ -150,7 +151,7 @@ class CutoverRoutes(ContextResource, tag="jobs"):
         if body.at is not None and body.at > now:
             raise invalid("at", "is in the future: write when you have switched the old scheduler")
         await self._migrations.end_manual_cutover(job.name, now if body.at is None else body.at, by=author_of(request))
-        return self._describe(job.name)
+        return self._describe(request, job.name)
 
     @route("DELETE /v1/jobs/{job}/switch", Permission.EDIT, errors=[409, 503, 507])
     async def cancel_switch(self, request: Request, job: WritableJob) -> MoveSchema:
@@ -158,7 +159,7 @@ class CutoverRoutes(ContextResource, tag="jobs"):
 
         200: The job stays on its side."""
         await self._migrations.end_manual_cutover(job.name, None, by=author_of(request))
-        return self._describe(job.name)
+        return self._describe(request, job.name)
 
     async def _request_cutover(self, request: Request, job: Job, by_hand: bool, *, shadow: bool) -> MoveSchema:
         """Request a cutover, or with `shadow` a rollback. A dependent job only follows its ancestors."""
@@ -168,23 +169,24 @@ class CutoverRoutes(ContextResource, tag="jobs"):
                 _require_old_user(request, job, migration)
                 if shadow and await self._runs_nowhere(job, migration):
                     await self._migrations.request_resumption(job.name, by=author_of(request))
-                    return self._describe(job.name)
+                    return self._describe(request, job.name)
             if by_hand and not shadow and job.shadow and not job.awaits_cutover:
-                await self._require_no_blocker(job)
+                await self._require_no_blocker(request, job)
             await self._migrations.request_cutover(job.name, shadow=shadow, by=author_of(request), by_hand=by_hand)
-            return self._describe(job.name)
+            return self._describe(request, job.name)
         for root in root_ancestors(self._mirror, job):
             side = side_of(root, get_migration(self._mirror, root.name))
             if shadow != (side in (MigrationSide.THERE, MigrationSide.ROLLING_BACK)):
                 named = repr(root.name) if root.name in self._visibility_of(request).jobs else "another job"
                 raise HttpError(409, f"job {job.name!r} runs after {named}, and moves with it: switch that one")
-        return self._describe(job.name)
+        return self._describe(request, job.name)
 
-    async def _require_no_blocker(self, job: Job) -> None:
+    async def _require_no_blocker(self, request: Request, job: Job) -> None:
         """Raise HttpError 409 if the newest poll speaks against a cutover. One by hand asks no node by itself."""
         for record in (await self._comparisons.read_records([job.name])).values():
             if blocker := find_blocker(job, record, self._now()):
-                raise HttpError(409, f"job {job.name!r} can't be cut over: {blocker.detail}")
+                reason = ChainRedaction(self._mirror, self._visibility_of(request)).text(job, blocker.detail)
+                raise HttpError(409, f"job {job.name!r} can't be cut over: {reason}")
 
     async def _runs_nowhere(self, job: Job, migration: Migration) -> bool:
         if not job.shadow:
@@ -194,9 +196,9 @@ class CutoverRoutes(ContextResource, tag="jobs"):
             records = await self._comparisons.read_records([job.name])
         return any(runs_nowhere(job, migration, record) for record in records.values())
 
-    def _describe(self, name: str) -> MoveSchema:
+    def _describe(self, request: Request, name: str) -> MoveSchema:
         job = self._context.require_job(name).value
-        migration = get_migration(self._mirror, name)
+        migration = ChainRedaction(self._mirror, self._visibility_of(request)).migration(job)
         if migration is None:
             raise HttpError(409, f"job {name!r} no longer has an old scheduler")
         return describe_migration(job, migration)

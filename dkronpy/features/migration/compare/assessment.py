@@ -109,6 +109,8 @@ def assess(
     notes = [REMARK_MESSAGES[remark] for remark in sorted(remarks)]
     if not job.shadow and not migration.cut:
         notes.append("It is no shadow and was never taken, so it runs on both sides.")
+    if job.shadow and record.unchecked:
+        notes.append(f"Nobody has checked whether it can start on {record.unchecked}, so watch its first run there.")
     if stand_ins:
         notes.append(f"The records of {', '.join(stand_ins)} stand for a node with another name.")
     mismatch = None

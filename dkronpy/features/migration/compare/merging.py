@@ -34,7 +34,8 @@ def accept_observation(record: ComparisonRecord, observation: Observation, now: 
         record.crowded = True
         return False
     if not from_file:
-        record.obstacle = observation.obstacle[:_MAX_TEXT_CHARS]
+        record.obstacle = observation.start_check.obstacle[:_MAX_TEXT_CHARS]
+        record.unchecked = observation.start_check.unchecked[:_MAX_TEXT_CHARS]
     if machine is not None and machine.copied and (observation.problem or observation.absent):
         return False
     if machine is None or (from_file and not machine.present):

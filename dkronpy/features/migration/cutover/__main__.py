@@ -23,8 +23,11 @@ def main() -> None:
         os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # what a driver's programs print belongs in the log
         threading.Thread(target=_end_with_agent, args=[os.dup(output.fileno())], daemon=True).start()
         request = msgspec.json.decode(sys.stdin.buffer.read(), type=DriverRequest)
-        obstacles = check_starts(request.starts, request.env, runner_changes_users="--changes-users" in sys.argv)
-        output.write(msgspec.json.encode(replace(handle_request(request), obstacles=obstacles)))
+        response = handle_request(request)
+        if request.starts:
+            obstacles = check_starts(request.starts, request.env, runner_changes_users="--changes-users" in sys.argv)
+            response = replace(response, obstacles=obstacles)
+        output.write(msgspec.json.encode(response))
 
 
 def _end_with_agent(output: int) -> None:

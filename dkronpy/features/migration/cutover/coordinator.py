@@ -14,8 +14,8 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.features.migration.cutover.driver_client import (
     SendDriverRequest,
+    ask_for_start_checks,
     build_subject,
-    find_obstacles,
     nodes_to_ask,
 )
 from dkronpy.features.migration.kinds import MIGRATIONS
@@ -164,14 +164,16 @@ class CutoverCoordinator:
             requests = (model.DriverRequest(batch.operation, tuple(subjects), node) for node in batch.nodes)
             results: dict[str, dict[str, model.CutoverResult]] = {subject.job.name: {} for subject in subjects}
             checked = [each.job for each in subjects if batch.operation is model.DriverOperation.CHECK_STOP]
-            responses, obstacles = await asyncio.gather(
+            responses, checks = await asyncio.gather(
                 asyncio.gather(*map(self._send, requests)),
-                find_obstacles(self._mirror, self._send, self._members(), checked),
+                ask_for_start_checks(self._mirror, self._send, self._members(), checked),
             )
             for node, response in zip(batch.nodes, responses, strict=True):
                 for result in response.switched:
                     results[result.job][node] = result
-            results |= {name: {"": model.CutoverResult(name, refused=reason)} for name, reason in obstacles.items()}
+            for name, check in checks.items():
+                if check.obstacle:
+                    results[name] = {"": model.CutoverResult(name, refused=check.obstacle)}
             ended = await asyncio.gather(
                 *(self._apply_results(batch.operation, each, results[each.job.name]) for each in subjects)
             )

@@ -55,10 +55,10 @@ def build_subject(mirror: Mirror, job: Job, counterpart: model.Counterpart, sinc
     return model.MigratingJob(job, counterpart, since, tuple(sorted(dependents, key=lambda each: each.job.name)))
 
 
-async def find_obstacles(
+async def ask_for_start_checks(
     mirror: Mirror, send: SendDriverRequest, members: Sequence[Member], jobs: Sequence[Job]
-) -> dict[str, str]:
-    """Return why these jobs or their dependents could not start here, by the jobs' names. Each node that would run one
+) -> dict[str, model.StartCheck]:
+    """Return whether these jobs and their dependents could start here, by the jobs' names. Each node that would run one
     is asked. A node that doesn't answer is no obstacle."""
     chains = {job.name: sorted(chain_of(mirror, job), key=lambda step: step.name) for job in jobs}
     usable = [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
@@ -74,16 +74,24 @@ async def find_obstacles(
         model.DriverRequest(model.DriverOperation.OBSERVE, (), node, tuple(by_node[node]), env) for node in nodes
     )
     found: dict[str, dict[str, str]] = {}
+    unchecked: dict[str, set[str]] = {}
     for node, response in zip(nodes, await asyncio.gather(*map(send, requests)), strict=True):
-        for name, reason in response.obstacles.items():
-            found.setdefault(name, {})[node] = reason
-    obstacles: dict[str, str] = {}
+        if response.obstacles is None:
+            for step in by_node[node]:
+                unchecked.setdefault(step.name, set()).add(node)
+        else:
+            for name, reason in response.obstacles.items():
+                found.setdefault(name, {})[node] = reason
+    checks: dict[str, model.StartCheck] = {}
     for name, chain in chains.items():
+        obstacle = ""
         if failing := next((step.name for step in chain if step.name in found), ""):
             what = "it" if failing == name else f"its dependent {failing}"
             where = join_names(list(found[failing]), 1)
-            obstacles[name] = f"{what} can't start on {where}: {next(iter(found[failing].values()))}"
-    return obstacles
+            obstacle = f"{what} can't start on {where}: {next(iter(found[failing].values()))}"
+        silent = sorted({node for step in chain for node in unchecked.get(step.name, ())})
+        checks[name] = model.StartCheck(obstacle, join_names(silent))
+    return checks
 
 
 class DriverClient:

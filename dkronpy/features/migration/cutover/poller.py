@@ -17,8 +17,8 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.migration.cutover.driver_client import (
     SendDriverRequest,
+    ask_for_start_checks,
     build_subject,
-    find_obstacles,
     nodes_to_ask,
 )
 from dkronpy.features.migration.kinds import MIGRATIONS
@@ -70,9 +70,8 @@ class OldSchedulerPoller:
         self._slots = asyncio.Semaphore(MAX_CONCURRENT_NODES)
         self._pending_nodes: set[str] = set()
         self._unstored: list[tuple[model.MigratingJob, model.Observation]] = []
-        self._obstacles: dict[str, str] = {}
-        """Why shadows could not start here at the newest check."""
-        self._start_check: asyncio.Task[None] | None = None
+        self._start_checks: dict[str, model.StartCheck] = {}
+        self._start_check_task: asyncio.Task[None] | None = None
         self._has_loaded = False
         """Whether the comparisons that earlier leaders have stored are loaded."""
         self._failures = FirstFailureLogger(log)
@@ -116,9 +115,9 @@ class OldSchedulerPoller:
             idle_nodes = subjects.keys() - self._pending_nodes
             tasks = [group.create_task(self._observe(node, subjects[node])) for node in idle_nodes]
             self._pending_nodes.update(subjects)
-            if self._start_check is None or self._start_check.done():
-                self._start_check = group.create_task(self._check_starts())
-            await asyncio.wait([*tasks, self._start_check], timeout=POLL_TIMEOUT_SECONDS)
+            if self._start_check_task is None or self._start_check_task.done():
+                self._start_check_task = group.create_task(self._check_starts())
+            await asyncio.wait([*tasks, self._start_check_task], timeout=POLL_TIMEOUT_SECONDS)
             late = sorted(node or "the leader" for node in self._pending_nodes)
             await self._store()
         except (StoreError, HistoryError) as error:
@@ -156,7 +155,7 @@ class OldSchedulerPoller:
 
     async def _check_starts(self) -> None:
         shadows = [job for job, _ in migrating_jobs(self.mirror) if job.shadow and not job.parents]
-        self._obstacles = await find_obstacles(self.mirror, self._send_in_turn, self.members(), shadows)
+        self._start_checks = await ask_for_start_checks(self.mirror, self._send_in_turn, self.members(), shadows)
 
     async def _send_in_turn(self, request: model.DriverRequest) -> model.DriverResponse:
         async with self._slots:
@@ -176,7 +175,10 @@ class OldSchedulerPoller:
         observations = [each for subject, each in unstored if counterparts.get(subject.job.name) == subject.counterpart]
         if observations:
             await self.comparisons.add(
-                [replace(each, obstacle=self._obstacles.get(each.job, "")) for each in observations]
+                [
+                    replace(each, start_check=self._start_checks.get(each.job, model.StartCheck()))
+                    for each in observations
+                ]
             )
         for subject, observation in unstored:
             for each in (subject, *subject.dependents):

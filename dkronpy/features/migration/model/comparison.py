@@ -271,5 +271,7 @@ class ComparisonRecord(msgspec.Struct, omit_defaults=True):
     """The newest outputs that were not the same."""
     obstacle: str = ""
     """Why a node here could not start the job or one of its dependents at the last poll."""
+    unchecked: str = ""
+    """The nodes that did not check that."""
     crowded: bool = False
     """Whether there are more machines than the record has room for."""

@@ -121,6 +121,15 @@ class OldRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether it is known to be in flight."""
 
 
+class StartCheck(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """Says whether the nodes here could start a job and its dependents."""
+
+    obstacle: str = ""
+    """Why one of them can't."""
+    unchecked: str = ""
+    """The nodes that have not checked it, as a list for users."""
+
+
 class Observation(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """All runs of a job that its old scheduler started in (since, until], oldest first.
 
@@ -144,8 +153,8 @@ class Observation(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """What has changed in the job's definition there since its import, and what helps."""
     unrecorded: dict[str, Fingerprint] = {}
     """The fingerprints of the job and its dependents, if their counterparts lack parts of them."""
-    obstacle: str = ""
-    """Why a node here can't start the job or one of its dependents. The leader adds this."""
+    start_check: StartCheck = StartCheck()
+    """The leader adds this."""
 
     def on_node(self, node: str) -> Observation:
         """Return the observation and its runs under this name for their machine."""
@@ -218,8 +227,8 @@ class DriverResponse(msgspec.Struct, frozen=True, omit_defaults=True):
 
     observations: tuple[Observation, ...] = ()
     switched: tuple[CutoverResult, ...] = ()
-    obstacles: dict[str, str] = {}
-    """Why jobs among the request's `starts` can't start, by their names."""
+    obstacles: dict[str, str] | None = None
+    """Why jobs among the request's `starts` can't start, by their names; None if the node has not checked them."""
 
 
 def build_failure_response(request: DriverRequest, reason: str, *, refused: bool = False) -> DriverResponse:

@@ -317,3 +317,25 @@ async def test_a_team_only_switches_old_jobs_of_its_own_users(
         async with person.post(f"/v1/jobs/a/{path}") as response:
             assert response.status == status, await response.text()
     assert (await signed_in.admin.post("/v1/jobs/a/take")).status == 202
+
+
+async def test_a_team_does_not_learn_of_the_dependents_of_others(signed_in: SignedIn) -> None:
+    await signed_in.job("a", shadow=True)
+    await signed_in.job("payroll", shadow=True, schedule="", parent_job="a")
+    await signed_in.role("shop", level="editor", jobs=["a"])
+    person = await signed_in.token("anna", "shop")
+    assert (await signed_in.admin.put("/v1/jobs/a/counterpart", json=COUNTERPART)).status == 204
+    node, reason = signed_in.node, "its dependent payroll has changed there"
+    await node.comparisons.add([Observation("a", node=NODE, changed=reason)])
+    await node.moves.request_cutover("a", shadow=False, by="anna", by_hand=False)
+    await node.moves.cancel_cutover(node.mirror.jobs["a"].value, reason)
+    for method, path in (
+        ("GET", "moves"),
+        ("GET", "comparisons"),
+        ("GET", "jobs/a/comparison"),
+        ("POST", "jobs/a/take"),
+    ):
+        for caller, is_named in ((person, False), (signed_in.admin, True)):
+            async with caller.request(method, f"/v1/{path}", json={"by_hand": True}) as response:
+                text = await response.text()
+            assert ("payroll" in text, "One of its dependents" in text) == (is_named, not is_named), path

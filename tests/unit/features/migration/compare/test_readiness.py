@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.runs.statistics import ExecutionSummary
+from dkronpy.features.migration.model.migration import StartCheck
 from tests.support.mentions import Mentions
 from tests.support.migration.comparing import DAY, HOUR, START, TwoSides, two_sides
 
@@ -23,16 +24,25 @@ def failed(at: int, **fields: object) -> JobState:
     return JobState(**state | fields)
 
 
-@pytest.mark.parametrize(("finding", "cause"), [("changed", "changed_there"), ("obstacle", "cannot_start")])
-def test_a_finding_counts_for_as_long_as_it_lasts(finding: str, cause: str) -> None:
+@pytest.mark.parametrize(
+    ("finding", "cause"),
+    [({"changed": "the {reason}"}, "changed_there"), ({"start_check": StartCheck("the {reason}")}, "cannot_start")],
+)
+def test_a_finding_counts_for_as_long_as_it_lasts(finding: dict[str, object], cause: str) -> None:
     sides = two_sides("0 * * * *")
     runs = sides.fires(3 * DAY)
-    sides.see(runs, 2 * DAY, **{finding: "the {reason}"})
+    sides.see(runs, 2 * DAY, **finding)
     assert (verdict(sides), sides.assess().summary) == (("differs", cause), Mentions("the {reason}"))
     sides.see(runs, 2 * DAY + 1, copied=True)
     assert verdict(sides) == ("differs", cause), "a log file says nothing about it"
     sides.see(runs, 2 * DAY + HOUR)
     assert verdict(sides) == ("green", None)
+
+
+def test_nodes_that_have_not_checked_the_start_are_named() -> None:
+    sides = two_sides("0 * * * *")
+    sides.see([], HOUR // 2, start_check=StartCheck(unchecked="db1"))
+    assert sides.assess().notes == [Mentions("can start on db1")]
 
 
 def test_a_job_that_was_disabled_there_is_to_be_imported_again() -> None:

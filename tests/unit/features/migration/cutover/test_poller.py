@@ -28,6 +28,7 @@ from dkronpy.features.migration.model.migration import (
     Migration,
     Observation,
     OldScheduler,
+    StartCheck,
 )
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put, StoreUnavailableError
@@ -46,6 +47,7 @@ class Scene:
         self.questions: list[DriverRequest] = []
         self.slow: dict[str, asyncio.Event] = {}
         self.added: list[list[Observation]] = []
+        self.old: list[str] = []
         self.reads = 0
         self.twice: list[str] = []
         self.failure: Exception | None = None
@@ -57,7 +59,8 @@ class Scene:
         if question.node in self.slow:
             await self.slow[question.node].wait()
         observations = tuple(Observation(each.job.name, node=question.node) for each in question.subjects)
-        return DriverResponse(observations, obstacles={job.name: "no user" for job in question.starts})
+        obstacles = None if question.node in self.old else {job.name: "no user" for job in question.starts}
+        return DriverResponse(observations, obstacles=obstacles)
 
     async def read_records(self) -> None:
         pass
@@ -126,7 +129,10 @@ async def test_the_nodes_that_would_run_a_shadow_or_its_dependents_check_them(sc
     checked = {(each.node, job.name) for each in scene.questions for job in each.starts}
     assert checked == {("db1", "child"), ("db2", "child")}
     obstacle = "its dependent child can't start on db1 and 1 more: no user"
-    assert [each.obstacle for each in scene.added[-1]] == [obstacle, "", ""]
+    assert [each.start_check for each in scene.added[-1]] == [StartCheck(obstacle), StartCheck(), StartCheck()]
+    scene.old = ["db1", "db2"]
+    await scene.observer.refresh()
+    assert scene.added[-1][0].start_check == StartCheck(unchecked="db1, db2")
 
 
 async def test_it_looks_when_a_switch_has_ended(scene: Scene) -> None:
