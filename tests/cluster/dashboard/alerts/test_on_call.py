@@ -313,5 +313,5 @@ def test_the_forms_set_and_keep_who_is_woken(on_call: Dashboard) -> None:
     assert browser.refused(400) > 0, "the save, and the previews of the wrong value"
     assert server.call("GET", "/v1/jobs/call-form")["notify"] == {
         "to": None, "on": ["failure", "recovery"], "every": "2h", "after": "3", "level": "urgent",
-        "escalate": {"after": "15m", "to": ["boss"]},
+        "escalate": {"after": "15m", "to": ["boss"]}, "output": False,
     }  # fmt: skip
