@@ -105,7 +105,8 @@ _CRON_ITEM_PATTERN: Final = re.compile(
 
 def amend_schedule(text: str, job: str) -> Amendment | None:
     """Return the equivalent of a schedule that only Dkron can read; None if it is valid here or can't be amended."""
-    if not _schedule_error(text, job):
+    # Dkron has no RRULEs, and they must not be searched before their budget is checked.
+    if "RRULE" in text.upper() or not _schedule_error(text, job):
         return None
     if _NO_INTERVAL_PATTERN.fullmatch(text):
         return Amendment("@every 1s", "has an interval below one second, so it becomes @every 1s")

@@ -13,7 +13,7 @@ from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.planner.timing.exclusions import calendar_events, calendar_spans, calendar_zone
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.ical_text import strip_nonessential
-from dkronpy.core.schedule.spans import TimeSpans, holiday_days, public_holidays
+from dkronpy.core.schedule.spans import TimeSpans, holiday_days, lookup_cost, public_holidays
 from dkronpy.core.values.differences import json_size
 from dkronpy.core.values.units import DAY, SECOND, TimeNs
 
@@ -80,6 +80,8 @@ def summarize_events(calendar: Calendar, now: TimeNs) -> tuple[dict[str, Any], l
 
 LISTING_HORIZON_NS: Final = 366 * DAY
 MAX_SEARCHED_SPANS: Final = 10_000
+MAX_SEARCH_STEPS: Final = 500_000
+"""A calendar with many rules is searched less far, because each time is looked up in all of them."""
 
 
 class ExcludedPeriod(msgspec.Struct, frozen=True, gc=False):
@@ -118,7 +120,7 @@ def _merge_spans(spans: tuple[TimeSpans, ...], after: TimeNs, before: TimeNs) ->
     """Yield the (start, end) of each period that any of the spans covers and that begins in [after, before)."""
     time = after
     start = after
-    for _ in range(MAX_SEARCHED_SPANS):
+    for _ in range(min(MAX_SEARCHED_SPANS, MAX_SEARCH_STEPS // sum(map(lookup_cost, spans)))):
         if time >= before:
             break
         ends = [end for span in spans if (end := span.covered_until(time)) is not None]

@@ -8,9 +8,10 @@ import struct
 import zlib
 from array import array
 from bisect import bisect_left
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate, islice, pairwise
+from math import inf
 from typing import Final
 
 from dkronpy.core.model.calendar import Blackout, Calendar, CalendarRecord
@@ -22,11 +23,10 @@ from dkronpy.core.model.runs.explanation import describe_exclusion
 from dkronpy.core.planner.step import Decision
 from dkronpy.core.planner.timing.fires import next_fire, too_late_reason
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
-from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.schedule.calendar_events import CalendarEvents, parse_events
-from dkronpy.core.schedule.spans import RecurringSpans, TimeSpans, fixed_spans, parse_days
+from dkronpy.core.schedule.spans import RecurringSpans, TimeSpans, fixed_spans, lookup_cost, parse_days
 from dkronpy.core.schedule.zones import Zone, default_zone, zone_or_default
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import DAY, TimeNs
 
 log = logging.getLogger(__name__)
 
@@ -62,8 +62,11 @@ def contains_fire(fires: Sequence[TimeNs], fire: TimeNs) -> bool:
 
 # ---- Fires that calendars and blackouts exclude. An excluded fire is recorded as skipped.
 
-MAX_SKIPPED_SPANS: Final = 1000
-"""How many excluded spans a search for the next fire skips before it gives up."""
+MAX_SEARCH_STEPS: Final = 15_000
+"""The budget of a search for fires that are not excluded, after which it gives up. Asking one rule is one step."""
+_STEPS_PER_TRIED_FIRE: Final = 10
+_STEPS_PER_FOUND_FIRE: Final = 1000
+"""Each fire that a search finds restores this much of its budget."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,12 +97,18 @@ class Exclusions:
         """Return what excludes a fire of the job at this time, if anything."""
         if not (job.calendars or job.blackouts or self._global_calendars):
             return None
+        return self._find(job, fire)[0]
+
+    def _find(self, job: Job, fire: TimeNs) -> tuple[Exclusion | None, int]:
+        """Return the result of `find`, and the steps that it took."""
+        steps = 0
         for calendar, spans, end in self._applicable_spans(job, fire):
             for span in spans:
+                steps += lookup_cost(span)
                 until = span.covered_until(fire)
                 if until is not None:
-                    return Exclusion(calendar, until if end is None else min(until, end))
-        return None
+                    return Exclusion(calendar, until if end is None else min(until, end)), steps
+        return None, steps
 
     def next_change(self, job: Job, after: TimeNs) -> TimeNs | None:
         """Return a time after `after` before which no new exclusion of the job begins; None if none ever does."""
@@ -112,22 +121,36 @@ class Exclusions:
                 times.append(end)
         return min(times, default=None)
 
-    def next_fire(self, job: Job, schedule: Schedule, after: TimeNs, early: Sequence[TimeNs] = ()) -> TimeNs | None:
-        """Return the job's first fire after `after` that is not excluded and has not run `early`, if any is found."""
-        for _ in range(MAX_SKIPPED_SPANS):
-            fire = next_fire(job, schedule, after)
-            while fire is not None and contains_fire(early, fire):
-                fire = next_fire(job, schedule, fire)
-            if fire is None or (excluded := self.find(job, fire)) is None:
-                return fire
-            after = max(excluded.until - 1, fire)
-        return None
+    def next_fire(
+        self, job: Job, schedule: Schedule, after: TimeNs, early: Sequence[TimeNs] = (), until: float = inf
+    ) -> TimeNs | None:
+        """Return the job's first fire in (after, until] that is not excluded and has not run `early`, if any is
+        found."""
+        return next(self._search(job, schedule, after, early, until), None)
 
     def next_fires(
         self, job: Job, schedule: Schedule, after: TimeNs, count: int, early: Sequence[TimeNs] = ()
     ) -> list[TimeNs]:
         """Return up to `count` fires of the job after `after`, as `next_fire` finds them."""
-        return list(islice(iterate_fires(functools.partial(self.next_fire, job, schedule, early=early), after), count))
+        return list(islice(self._search(job, schedule, after, early, inf), count))
+
+    def _search(
+        self, job: Job, schedule: Schedule, after: TimeNs, early: Sequence[TimeNs], until: float
+    ) -> Iterator[TimeNs]:
+        budget = MAX_SEARCH_STEPS
+        while budget > 0 and (fire := next_fire(job, schedule, after)) is not None and fire <= until:
+            # Each new season of a time zone has to be looked up, so far fires cost more.
+            days = min((fire - after) // DAY, 366)
+            after = fire
+            if contains_fire(early, fire):
+                continue
+            excluded, steps = self._find(job, fire)
+            budget -= _STEPS_PER_TRIED_FIRE + schedule.size + days + steps
+            if excluded is None:
+                yield fire
+                budget = min(budget + _STEPS_PER_FOUND_FIRE, MAX_SEARCH_STEPS)
+            else:
+                after = max(excluded.until - 1, fire)
 
     def decide(self, job: Job, schedule: Schedule, fire: TimeNs, now: TimeNs, pause: Pause | None) -> Decision:
         """Decide whether a fire may run at `now`, or is paused, excluded or too late."""
@@ -136,7 +159,7 @@ class Exclusions:
         if (excluded := self.find(job, fire)) is not None:
             obstacle = Obstacle(calendar=excluded.calendar, blackout=not excluded.calendar)
             return Decision(job, fire, reason=Reason.EXCLUDED, obstacle=obstacle)
-        reason = too_late_reason(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire))
+        reason = too_late_reason(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire, until=now))
         return Decision(job, fire, reason=reason, env=env_at(schedule, fire) if reason is None else {})
 
     def _applicable_spans(self, job: Job, time: TimeNs) -> Iterable[tuple[str, tuple[TimeSpans, ...], TimeNs | None]]:

@@ -145,5 +145,5 @@ def _was_due_again(scheduler: SchedulerState, job: Job, group: int, started: Tim
         ends = [last_finished_execution(scheduler.state(name)) for name in job.dependency.names]
         return any(end is not None and end.finished > max(group, started) for end in ends)
     schedule = scheduler.schedule(job)
-    fire = None if schedule is None else scheduler.exclusions.next_fire(job, schedule, max(group, started))
-    return fire is not None and fire <= now
+    after = max(group, started)
+    return schedule is not None and scheduler.exclusions.next_fire(job, schedule, after, until=now) is not None

@@ -13,6 +13,7 @@ from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.references import unknown_channel_message
 from dkronpy.core.planner.timing.exclusions import blackout_spans
 from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.values.differences import MASK, Concealed, FieldValues, flatten_fields
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.features.alerts.kinds import CHANNELS
@@ -196,6 +197,7 @@ def parse_channel(name: str, data: Mapping[str, Any]) -> Channel:
     if channel.notifier and (problems := notifier_problems(channel.notifier, channel.notifier_config)):
         raise SpecError([*problems])
     try:
+        check_rule_budget({"": " ".join(each.schedule for each in channel.quiet)})
         blackout_spans(channel.quiet, "")
     except ScheduleError as error:
         raise SpecError([(f"quiet{error.field.removeprefix('blackouts')}", str(error))]) from None

@@ -20,6 +20,7 @@ from dkronpy.core.model.records import IdempotentRequest
 from dkronpy.core.planner.teams import Teams
 from dkronpy.core.planner.timing.exclusions import blackout_spans
 from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
@@ -222,6 +223,7 @@ class SilenceWriter(Writer):
 def _time_errors(silence: Silence, now: TimeNs) -> Iterator[tuple[str, str]]:
     """Yield an error if a silence would never apply."""
     try:
+        check_rule_budget({"": " ".join(each.schedule for each in silence.windows)})
         blackout_spans(silence.windows, "")
     except ScheduleError as error:
         yield f"windows{error.field.removeprefix('blackouts')}", str(error)

@@ -53,3 +53,21 @@ def test_a_job_whose_fires_are_all_excluded_has_no_next_fire() -> None:
 def test_a_calendar_that_cannot_be_read_excludes_nothing() -> None:
     exclusions = Exclusions({"c": record((0, Calendar(days=("nonsense",))))})
     assert exclusions.find(JOB, HOUR) is None
+
+
+def test_all_fires_of_a_search_share_its_budget() -> None:
+    """Each fire takes 899 tries, because each second of the blackout is a span of its own."""
+    blackouts = (
+        Blackout(schedule="1-59 * * * * *", duration=SECOND),
+        Blackout(schedule="1-14,16-29,31-44,46-59 * * * *", duration=SECOND),
+    )
+    job = Job("a", 0, schedule="* * * * * *", timezone="UTC", blackouts=blackouts)
+    schedule = compile_schedule(job)
+    assert Exclusions().next_fire(job, schedule, 0) == 900 * SECOND
+    assert Exclusions().next_fire(job, schedule, 0, until=899 * SECOND) is None
+    assert Exclusions().next_fires(job, schedule, 0, 1000) == [900 * SECOND]
+
+
+def test_a_long_list_of_fires_between_blackouts_is_complete() -> None:
+    job = Job("a", 0, schedule="@hourly", timezone="UTC", blackouts=(Blackout(schedule="0 1-23 * * *", duration=HOUR),))
+    assert Exclusions().next_fires(job, compile_schedule(job), 0, 200) == [day * 24 * HOUR for day in range(1, 201)]
