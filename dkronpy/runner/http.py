@@ -111,7 +111,7 @@ class HttpJobClient:
         try:
             matches = await self._searcher.search(config.body_pattern, bytes(body))
         except OSError as error:
-            return f"the process that searches for expectBody can't be started: {error}"
+            return f"the search for expectBody has failed: {error}"
         if matches is None:
             return f"expectBody took longer than {MAX_SEARCH_SECONDS} s to match: use a simpler pattern"
         return "" if matches else f"the body does not match {config.body_pattern.pattern!r}"

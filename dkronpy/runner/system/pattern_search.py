@@ -9,6 +9,7 @@ import pickle
 import re
 import subprocess
 import sys
+import time
 from contextlib import suppress
 from typing import IO, Final, cast
 
@@ -44,26 +45,31 @@ class PatternSearcher:
         return await self._thread.run(self._search, pickle.dumps((library, pattern.pattern, data)))
 
     def _search(self, question: bytes) -> bool | None:
-        if self._pipes:
-            with suppress(BrokenPipeError):  # The process has ended since the last search.
-                return self._ask(question)
-        process = subprocess.Popen(
-            (sys.executable, "-P", "-W", "ignore", "-c", _PROGRAM), stdin=subprocess.PIPE, stdout=subprocess.PIPE
-        )
-        process.returncode = 0  # The runner reaps all children, so `Popen` must not wait for this process id.
-        self._pipes = cast("tuple[IO[bytes], ...]", (process.stdin, process.stdout))
-        return self._ask(question)
+        for _ in range(2):  # If the process ends early, something else has killed it, so another one gets a try.
+            begun = time.monotonic()
+            if answer := self._ask(question):
+                return answer == b"y"
+            if time.monotonic() - begun > MAX_SEARCH_SECONDS / 2:
+                return None
+        raise OSError("its process has ended twice")
 
-    def _ask(self, question: bytes) -> bool | None:
-        questions, answers = self._pipes
-        answer = b""
-        try:
+    def _ask(self, question: bytes) -> bytes:
+        """Return the answer of the process, or nothing if it has ended."""
+        questions, answers = self._pipes = self._pipes or _start_process()
+        with suppress(BrokenPipeError):
             questions.write(question)
             questions.flush()
-            answer = answers.read(1)
-        finally:
-            if not answer:
-                self._pipes = ()
-                answers.close()
+        if not (answer := answers.read(1)):
+            self._pipes = ()
+            answers.close()
+            with suppress(BrokenPipeError):
                 questions.close()
-        return answer == b"y" if answer else None
+        return answer
+
+
+def _start_process() -> tuple[IO[bytes], ...]:
+    """Return the standard input and output of a new process."""
+    command = (sys.executable, "-P", "-W", "ignore", "-c", _PROGRAM)
+    process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    process.returncode = 0  # The runner reaps all children, so `Popen` must not wait for this process id.
+    return cast("tuple[IO[bytes], ...]", (process.stdin, process.stdout))
