@@ -8189,8 +8189,8 @@ components:
         output_size: {type: integer, description: Bytes written in total. Not all of them may be kept.}
         output_sha256: {type: string, description: The SHA-256 of all bytes written.}
         cpu_seconds: {type: number, nullable: true, description: Processor time of its processes; null if unknown.}
-        max_memory: {type: integer, format: int64, nullable: true, description: 'Peak memory of its largest process, in bytes. Null if it
-            is unknown, or less than about 40 MB.'}
+        max_memory: {type: integer, format: int64, nullable: true, description: 'Peak memory in bytes: of all its processes on a node with
+            cgroups, and elsewhere of the largest. Null if it is unknown, or if that one has less than about 40 MB.'}
         return_data: {description: The content of the run's return_data.json or return_data.yaml; null if there is none.}
         check: {$ref: '#/components/schemas/Check'}
         last_fire_time: {type: string, format: date-time, nullable: true, description: The last of the fires that this record stands for.}

@@ -270,7 +270,8 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     cpu_seconds: float | None
     """Processor time of its processes; null if unknown."""
     max_memory: Int64 | None
-    """Peak memory of its largest process, in bytes. Null if it is unknown, or less than about 40 MB."""
+    """Peak memory in bytes: of all its processes on a node with cgroups, and elsewhere of the largest. Null if it is
+    unknown, or if that one has less than about 40 MB."""
     return_data: msgspec.Raw | None
     """The content of the run's return_data.json or return_data.yaml; null if there is none."""
     check: CheckResult
