@@ -230,7 +230,9 @@ def validate_timing(job: Job) -> tuple[Schedule, list[tuple[str, str]]]:
         except ScheduleError as error:
             errors.append((error.field, str(error)))
             # Compiling stops at the first error, so reset the invalid field and look for further errors.
-            job = _reset_field(job, error.field)
+            corrected = _reset_field(job, error.field)
+            assert corrected != job, "the error blames a valid field, so this loop would never end"
+            job = corrected
         else:
             return schedule, errors
 

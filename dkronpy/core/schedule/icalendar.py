@@ -21,7 +21,7 @@ from dkronpy.core.schedule.hashing import dsari_crc, hash_in_range
 from dkronpy.core.schedule.local_clock import TimesOfDay
 from dkronpy.core.schedule.recurrence import NEVER_SECOND, Frequency, IcalSchedule, Recurrence
 from dkronpy.core.schedule.years import DayParts, matching_year_days
-from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND, Zone, get_zone
+from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND, Zone, get_zone, get_zone_in_schedule
 
 MAX_RRULE_COUNT: Final = 10_000
 MAX_RRULE_INTERVAL: Final = 10_000_000
@@ -141,7 +141,7 @@ def parse_zone_parameter(name: str, parameters: str) -> Zone | None:
     for parameter in filter(None, parameters.split(";")):
         key, _, value = parameter.partition("=")
         if key.upper() == "TZID":
-            timezone = get_zone(value.strip('"'))
+            timezone = get_zone_in_schedule(value.strip('"'))
         elif (key.upper(), value.upper()) not in {("VALUE", "DATE"), ("VALUE", "DATE-TIME")}:
             raise ScheduleError(f"{name}: unknown parameter {parameter[:40]!r}: use TZID or VALUE=DATE")
     return timezone
@@ -331,7 +331,10 @@ def check_rule_budget(texts: Mapping[str, str], max_rules: int = MAX_RULES_PER_J
 
 def _search_steps(rule: str) -> int:
     """Estimate the work that a rule needs beyond a step for each year."""
-    numbers = {name: int(number) for name, number in re.findall(r"(INTERVAL|COUNT)=(\d{1,10})", rule)[::-1]}
-    interval = numbers.get("INTERVAL", 1) if re.search("FREQ=(HOUR|MINUTE|SECOND)", rule) else 1
-    counted = min(numbers.get("COUNT", 0), MAX_RRULE_COUNT) if interval > 1 or "BYSETPOS" in rule else 0
+
+    def number(name: str) -> int:
+        return max(map(int, re.findall(rf"{name}=(\d{{1,10}})", rule)), default=0)
+
+    interval = number("INTERVAL") if re.search("FREQ=(HOUR|MINUTE|SECOND)", rule) else 0
+    counted = min(number("COUNT"), MAX_RRULE_COUNT) if interval > 1 or "BYSETPOS" in rule else 0
     return min(interval, _DAYS_UNTIL_2262) + counted * _STEPS_PER_COUNTED_MATCH

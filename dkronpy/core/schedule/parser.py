@@ -17,7 +17,7 @@ from dkronpy.core.schedule.ical_text import parse_iso_duration
 from dkronpy.core.schedule.icalendar import is_icalendar, parse_icalendar
 from dkronpy.core.schedule.local_clock import TimesOfDay
 from dkronpy.core.schedule.mistakes import guess_intended_schedules
-from dkronpy.core.schedule.zones import Zone, get_zone, split_zone_prefix, zone_or_default
+from dkronpy.core.schedule.zones import Zone, get_zone_in_schedule, split_zone_prefix, zone_or_default
 from dkronpy.core.values.times import has_offset, parse_rfc3339, parse_time
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, parse_duration_with_unit
 
@@ -80,10 +80,7 @@ def _parse_cached(text: str, timezone: Zone, job: str, hash: HashMethod) -> Sche
     """Parse a schedule, with the default time zone resolved. Returns the same object for the same arguments."""
     prefix, zone_name, text = split_zone_prefix(text)
     if prefix:
-        try:
-            timezone = get_zone(zone_name)
-        except ScheduleError as error:
-            raise ScheduleError(str(error)) from error  # Blame the field `schedule`, not `timezone`.
+        timezone = get_zone_in_schedule(zone_name)
     try:
         return _parse_without_prefix(text, timezone, job, hash)
     except ScheduleError as error:

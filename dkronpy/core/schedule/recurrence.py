@@ -99,7 +99,7 @@ def _allowed_periods(times: TimesOfDay, seconds: int) -> bytes:
 #
 # A rule has periods (every INTERVAL-th year, month, …, second from its start) and a pattern (days and times). Both
 # become masks of the days of a year. So a search takes one step for each year, and never has to give up: it has found
-# the next match or proved that there is none after 300 steps, however old the rule is.
+# the next match or proved that there is none within 300 steps, however old the rule is.
 
 
 class Frequency(IntEnum):
@@ -210,6 +210,7 @@ class Recurrence(msgspec.Struct, frozen=True, dict=True):
             size = len(allowed)
             interval = self.interval
             start = self._first_period - first * size
+            # The index of each day's first period, modulo the interval. The last day comes first, as the highest bit.
             starts = range(start - (length - 1) * size, start + 1, size)
             days = int("".join(["01"[1 in allowed[each % interval :: interval]] for each in starts]), 2)
         filled = length
@@ -244,9 +245,8 @@ class Recurrence(msgspec.Struct, frozen=True, dict=True):
     def _times_in_period(self) -> TimesOfDay:
         """The pattern's times, counted from the start of the day, or of the period if that is shorter."""
         masks = (self.times.hours, self.times.minutes, self.times.seconds)
-        return TimesOfDay(
-            *(1 if self.frequency > Frequency.DAILY + index else mask for index, mask in enumerate(masks))
-        )
+        fixed = max(self.frequency - Frequency.DAILY, 0)
+        return TimesOfDay(*[1] * fixed, *masks[fixed:])
 
     @cached_property
     def _times_by_day(self) -> Mapping[int, list[int]]:

@@ -134,6 +134,14 @@ def get_zone(name: str) -> Zone:
     return Zone(name, known)
 
 
+def get_zone_in_schedule(name: str) -> Zone:
+    """Return a zone that the text of a schedule names. An error blames the field `schedule`, not `timezone`."""
+    try:
+        return get_zone(name)
+    except ScheduleError as error:
+        raise ScheduleError(str(error)) from error
+
+
 def split_zone_prefix(schedule: str) -> tuple[str, str, str]:
     """Return a schedule's prefix ``TZ=Area/City `` or "", the name in it, and the rest of the schedule."""
     schedule = schedule.strip()

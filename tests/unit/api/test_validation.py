@@ -174,3 +174,11 @@ def test_schedules_and_blackouts_share_one_budget_that_stored_jobs_may_exceed(ru
     assert refusal.value.errors == [("blackouts.0.schedule", Mentions(fix))]
     stored = validate_job(data, now=0, restoring=True)
     assert validate_job({**data, "owner": "me"}, now=0, old=stored).owner == "me"
+
+
+def test_an_unknown_zone_in_a_rule_is_an_error_of_its_schedule() -> None:
+    text = "DTSTART;TZID=Nowhere:20260101T000000 RRULE:FREQ=DAILY"
+    fields = {"schedule": text, "schedules": [{"schedule": text}], "blackouts": [{"schedule": text, "duration": "1h"}]}
+    with pytest.raises(SpecError) as refusal:
+        validate_job({**JOB, **fields}, now=0)
+    assert [field for field, _ in refusal.value.errors] == ["schedule", "schedules.0.schedule", "blackouts.0.schedule"]
