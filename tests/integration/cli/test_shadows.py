@@ -149,3 +149,13 @@ def test_a_job_that_cron_still_runs_and_records_becomes_a_shadow(client: Client)
     client.put_job({"name": "recorded", "schedule": "@yearly", "executor": "external"})
     write(client, planned(client, mapped("recorded"), replace=True))
     assert (client.job("recorded")["executor"], client.job("recorded")["shadow"]) == ("shell", True)
+
+
+def test_an_import_writes_each_chain_in_one_request(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    requests: list[list[str]] = []
+    monkeypatch.setattr("dkronpy.features.migration.importer.plan.MAX_JOBS_PER_REQUEST", 2)
+    monkeypatch.setattr(client, "restore", lambda jobs: requests.append([job["name"] for job in jobs]))
+    parents = {"p": "", "q": "", "r": "", "s": "", "p1": "p", "r1": "r", "p2": "p1"}
+    jobs = [dataclasses.replace(mapped(name, parent_job=parent), counterpart=None) for name, parent in parents.items()]
+    execute_import(client, plan_import(client, jobs, {}, replace=False, now=0), lambda _done, _total: None)
+    assert requests == [["p", "p1", "p2"], ["q", "r", "r1"], ["s"]]

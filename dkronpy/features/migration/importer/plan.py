@@ -24,6 +24,7 @@ from dkronpy.core.model.references import MAIL_SERVER, Reference, find_reference
 from dkronpy.core.model.requests import BackupCounters, parse_counters, parse_execution
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
 from dkronpy.core.options.hidden_options import mask_hidden_options
+from dkronpy.core.planner.chains import find_reachable
 from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.values.fields import SpecError
@@ -123,8 +124,8 @@ def plan_import(
 def execute_import(client: Client, job_plans: Sequence[ImportPlan], progress: Callable[[int, int], None]) -> None:
     """Write the jobs, their counterparts, then their executions. Calls `progress(executions written, total)`."""
     new = [_document_to_write(plan) for plan in job_plans if plan.needs_write]
-    for start in range(0, len(new), MAX_JOBS_PER_REQUEST):
-        client.restore(new[start : start + MAX_JOBS_PER_REQUEST])
+    for documents in _batch_jobs(new):
+        client.restore(documents)
     for plan in job_plans:
         if plan.needs_counterpart:
             _set_counterpart(client, plan)
@@ -135,6 +136,24 @@ def execute_import(client: Client, job_plans: Sequence[ImportPlan], progress: Ca
             client.add_executions(plan.job.name, batch)
             done += len(batch)
             progress(done, total)
+
+
+def _batch_jobs(documents: Sequence[Json]) -> Iterator[list[Json]]:
+    """Yield the jobs for each request. A chain is never split, because a new parent only waits for the dependents in
+    its own request."""
+    positions = {document["name"]: index for index, document in enumerate(documents)}
+    relatives: dict[str, list[str]] = {name: [] for name in positions}
+    for document in documents:
+        for parent in filter(positions.__contains__, _parents(document)):
+            relatives[document["name"]].append(parent)
+            relatives[parent].append(document["name"])
+    batch: list[int] = []
+    for name in list(positions):
+        if name in positions:
+            batch += [positions.pop(step) for step in find_reachable(name, relatives.__getitem__)]
+        if len(batch) >= MAX_JOBS_PER_REQUEST or (batch and not positions):
+            yield [documents[index] for index in sorted(batch)]
+            batch = []
 
 
 def _document_to_write(plan: ImportPlan) -> Json:
