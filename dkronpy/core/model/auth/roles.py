@@ -228,7 +228,16 @@ def _role_refusals(role: Role, old: Job | None, new: Job) -> list[Refusal]:
     outside = [*_coverage_refusals(role, new)]
     if not outside and old is not None and not role.covers(old.name, old):
         outside = [("name", f"is taken by a job that role {role.name!r} does not cover: choose another one")]
-    return outside or [*_limit_refusals(role, new)]
+    kept = _find_kept_options(old, new)
+    return outside or [refusal for refusal in _limit_refusals(role, new) if refusal[0] not in kept]
+
+
+def _find_kept_options(old: Job | None, new: Job) -> list[str]:
+    """Return the limits that stay as an administrator or an import has given them to the job's user."""
+    if old is None or (old.executor, old.executor_config.get("su")) != (new.executor, new.executor_config.get("su")):
+        return []
+    same = (name for name in ("nice", "ulimits") if old.executor_config.get(name) == new.executor_config.get(name))
+    return [f"executor_config.{name}" for name in same]
 
 
 def _coverage_refusals(role: Role, job: Job) -> Iterator[Refusal]:

@@ -47,6 +47,16 @@ def test_a_role_covers_a_job_before_and_after() -> None:
     assert fields(team, ours, made(owner="Bob")) == ["name"], "they can't take the jobs of others"
 
 
+def test_a_job_keeps_the_limits_that_an_administrator_has_given_to_its_user() -> None:
+    team = editor(users=("team-*",))
+    config = {"su": "team-a", "nice": "-1", "ulimits": "nofile=4096"}
+    old = made(config=config)
+    assert fields(team, made(config={**config, "command": "id"}), old) == []
+    assert fields(team, made(config={**config, "nice": "-2"}), old) == ["executor_config.nice"]
+    other_user = made(config={**config, "su": "team-b"})
+    assert fields(team, other_user, old) == ["executor_config.nice", "executor_config.ulimits"]
+
+
 def test_only_one_role_counts_for_a_job() -> None:
     """The limits of two roles don't add up."""
     http_only = Role("a", RoleLevel.EDITOR, executors=("http",))
