@@ -13,7 +13,7 @@ from dkronpy.api.base.context import Services
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, has_zero_count, strip_tag_count
 from dkronpy.core.model.runs.explanation import describe_obstacle
-from dkronpy.core.options.later_options import find_script_option
+from dkronpy.core.options.later_options import find_option_after_0_3
 from dkronpy.core.planner.missing_nodes import executor_obstacle, join_names_with_verb
 from dkronpy.core.planner.placement.targeting import CandidateNodes, MatchingNodes, expected_members
 from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN
@@ -134,7 +134,7 @@ def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]
 
 def _upgrade_warnings(job: Job, outdated: Sequence[Member]) -> list[tuple[str, str]]:
     nodes = expected_members(job.tags, outdated)
-    if option := find_script_option(job.executor, job.executor_config):
+    if option := find_option_after_0_3(job.executor, job.executor_config):
         problem = f"the job doesn't run on nodes that are too old for the option {option}"
     elif variable := _CHAIN_VARIABLE_PATTERN.search(job.executor_config.get("command", "")):
         option = "command"

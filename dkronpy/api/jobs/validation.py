@@ -25,7 +25,7 @@ from dkronpy.core.options.later_options import (
     RELEASES_UP_TO_0_3,
     describe_newer_option,
     find_newer_option,
-    find_script_option,
+    find_option_after_0_3,
 )
 from dkronpy.core.options.options import OptionType, option_types, parse_boolean
 from dkronpy.core.options.process_limits import find_limit_mistakes
@@ -150,7 +150,7 @@ def _newly_used_features(job: Job, old: Job | None, *, restoring: bool) -> Itera
     """Yield (field, description, the releases that lack it) for each feature that the job begins to use."""
     if job.shadow and not (old is not None and old.shadow):
         yield "shadow", "shadows", _OUTDATED_RELEASES
-    for find, releases in ((find_newer_option, _OUTDATED_RELEASES), (find_script_option, RELEASES_UP_TO_0_3)):
+    for find, releases in ((find_newer_option, _OUTDATED_RELEASES), (find_option_after_0_3, RELEASES_UP_TO_0_3)):
         option = find(job.executor, job.executor_config)
         if option and not restoring and (old is None or find(old.executor, old.executor_config) != option):
             yield f"executor_config.{option}", describe_newer_option(option), releases

@@ -13,7 +13,7 @@ from dkronpy.core.values.environment import is_url_with_secrets
 RELEASES_UP_TO_0_3: Final = frozenset({"0.1.0", "0.2.0", "0.3.0"})
 
 
-def find_script_option(executor: str, config: Mapping[str, str]) -> str:
+def find_option_after_0_3(executor: str, config: Mapping[str, str]) -> str:
     """Return the name of an option in the config that nodes up to 0.3.0 don't know, or "" if there is none."""
     return (find_file_option(config) or parse_process_limits(config).first_option) if executor == "shell" else ""
 

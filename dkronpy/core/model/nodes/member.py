@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
-from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3, find_script_option
+from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3, find_option_after_0_3
 
 EXECUTORS_TAG: Final = "dkron_executors"
 """The tag that lists a node's executors, separated by commas, except the ones that every node has. A leading `-` marks
@@ -74,7 +74,7 @@ class Member(msgspec.Struct, frozen=True, gc=False):
 
     def refusal(self, executor: str, config: Mapping[str, str]) -> str:
         """Return why the node's release or limits rule out a job with this executor and these options, or ""."""
-        if self.predates_scripts and (option := find_script_option(executor, config)):
+        if self.predates_scripts and (option := find_option_after_0_3(executor, config)):
             return f"release {self.tags['dkron_version']} needs an upgrade for the option {option}"
         return "" if self.limits is None else self.limits.refusal(executor, config)
 

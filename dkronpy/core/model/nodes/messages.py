@@ -13,7 +13,7 @@ import msgspec
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.runs.execution import ExecutionState, Usage
-from dkronpy.core.options.later_options import find_newer_option, find_script_option
+from dkronpy.core.options.later_options import find_newer_option, find_option_after_0_3
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.options.process_limits import parse_process_limits
 from dkronpy.core.values.environment import find_secret_names, options_with_secrets
@@ -216,7 +216,7 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
         if not self.knows_later_options and (option := find_newer_option(dispatch.executor, dispatch.config)):
             return option
         if not self.knows_scripts:
-            return find_script_option(dispatch.executor, dispatch.config)
+            return find_option_after_0_3(dispatch.executor, dispatch.config)
         is_known = self.knows_process_limits or dispatch.executor != "shell"
         return "" if is_known else parse_process_limits(dispatch.config).first_option
 

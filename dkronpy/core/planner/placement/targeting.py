@@ -13,7 +13,7 @@ from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.nodes.member import Member, MemberStatus, has_zero_count, split_tag_count, strip_tag_count
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Trigger
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
-from dkronpy.core.options.later_options import find_script_option
+from dkronpy.core.options.later_options import find_option_after_0_3
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 
 # ---- Picks the nodes for a run: those that have the job's tags, can run its executor, and whose limits allow it.
@@ -115,7 +115,7 @@ class CandidateNodes:
         key: tuple[object, ...] = tuple(job.tags.items())
         if self._limited:
             config = job.executor_config
-            key += (job.executor, find_script_option(job.executor, config), *map(config.get, self._options))
+            key += (job.executor, find_option_after_0_3(job.executor, config), *map(config.get, self._options))
         elif job.executor not in UNIVERSAL_EXECUTORS:
             key += (job.executor,)
         matches = self._cache.get(key)

@@ -76,7 +76,7 @@ def test_users_and_the_zone_are_those_of_the_copy(tmp_path: Path) -> None:
     assert (command_of(job).argv, command_of(job).user) == (("/home/shop/a", "1234"), "shop")
     assert job.source_fires is not None
     assert job.source_fires(NOW, 1) == [parse_rfc3339("2026-11-27T00:00:00Z")]
-    assert "its machine's (Asia/Tokyo)" in job.changes[0].text
+    assert job.document["timezone"] == "Asia/Tokyo"
 
 
 @pytest.mark.parametrize("comment", [b"# Gr\xf6\xdfe\n", b"; it's \0\n"])
