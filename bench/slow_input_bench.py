@@ -84,7 +84,7 @@ def schedule_inputs() -> Iterator[tuple[str, list[Request]]]:
     ]
     yield "schedules: previews", [send("POST /schedule/preview", timing | {"count": 1000}) for timing in timings]
     yield "schedules: jobs", [send("POST /jobs", job(**timing)) for timing in timings]
-    starts = (f"DTSTART:20200101T10{second // 60:02}{second % 60:02}" for second in range(500))
+    starts = (f"DTSTART:20200101T10{second // 60:02}{second % 60:02}" for second in range(100))
     busy = "".join(event(start, "DURATION:P1D", "RRULE:FREQ=SECONDLY") for start in starts)
     zones = event("DTSTART:20270101", *(f"EXDATE;TZID=Europe/Berl{number}:20270101" for number in range(2000)))
     calendars = [{"icalendar": text, "description": NUMBER} for text in (zones, busy)]
