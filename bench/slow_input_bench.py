@@ -84,14 +84,15 @@ def schedule_inputs() -> Iterator[tuple[str, list[Request]]]:
     ]
     yield "schedules: previews", [send("POST /schedule/preview", timing | {"count": 1000}) for timing in timings]
     yield "schedules: jobs", [send("POST /jobs", job(**timing)) for timing in timings]
-    starts = (f"DTSTART:20200101T10{second // 60:02}{second % 60:02}" for second in range(100))
+    starts = (f"DTSTART:20200101T10{second // 60:02}{second % 60:02}" for second in range(500))
     busy = "".join(event(start, "DURATION:P1D", "RRULE:FREQ=SECONDLY") for start in starts)
-    zones = event("DTSTART:20270101", *(f"EXDATE;TZID=Europe/Berl{number}:20270101" for number in range(2000)))
-    calendars = [{"icalendar": text, "description": NUMBER} for text in (zones, busy)]
+    removed = [f"EXDATE;TZID=Europe/Berl{number}:20270101" for number in range(2000)]
+    zones = [event("DTSTART:20270101", *removed[:count]) for count in (300, 2000)]  # within the budget, and beyond it
+    calendars = [{"icalendar": text, "description": NUMBER} for text in (busy, *zones)]
     yield "calendars: previews", [send("POST /calendar/preview", calendar) for calendar in calendars]
     excluded = send("POST /jobs", job(schedule="* * * * * *", calendars=["slow"]))
     writes = [send("PUT /calendars/slow", calendar) for calendar in calendars]
-    yield "calendars: in use", [writes[0], excluded, writes[1], excluded, send("POST /jobs", job())]
+    yield "calendars: in use", [writes[1], excluded, writes[0], excluded, writes[2], send("POST /jobs", job())]
     lines = ("* * * * * a " + '"\\' * 1990, "A='a'" + " " * 3990 + "!", "* * * * * curl a://" + "/" * 3950)
     texts = [*(f"{line}\n" * 24 for line in lines), "0 0 31 2 * true\n" * 1000]
     yield "crontabs", [send("POST /crontab/preview", {"text": text}) for text in texts]

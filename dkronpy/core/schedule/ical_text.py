@@ -192,6 +192,8 @@ class ReadingBudget:
 
 MAX_OFFSET_CHANGES: Final = 2000
 """The limit for one zone. Two changes a year from 1970 to 2262 would be 586."""
+_ZONE_LOOKUP_STEPS: Final = 100
+"""The look-up of a name searches the disk, which is slowest if there is no such zone."""
 _OFFSET_PATTERN: Final = re.compile(r"([+-]?)([01]\d|2[0-3])([0-5]\d)([0-5]\d)?", re.ASCII)
 
 
@@ -218,6 +220,7 @@ class IcalZoneResolver:
         return found
 
     def _find(self, name: str) -> Zone | None:
+        self._budget.spend(_ZONE_LOOKUP_STEPS)
         path = name.split("/")
         for city in ("/".join(path[-3:]), "/".join(path[-2:])) if len(path) > 1 else ():
             if load_zone(city):

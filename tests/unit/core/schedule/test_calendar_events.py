@@ -349,8 +349,9 @@ def test_any_text_is_valid_or_rejected(text: str, lines: list[str], start: str) 
         event("DTSTART:20270101", *["RRULE:FREQ=DAILY"] * 100, "EXDATE:" + "20270102," * 500),
         event("UID:a", "DTSTART:20270101", *["RRULE:FREQ=DAILY"] * 40)
         + event("UID:a", "RECURRENCE-ID;RANGE=THISANDFUTURE:20270102", "DTSTART:20270103") * 40,
+        event("DTSTART:20270101", *(f"EXDATE;TZID=Europe/Berl{number}:20270102" for number in range(2000))),
     ],
-    ids=["rules", "counts", "removed dates", "changed series"],
+    ids=["rules", "counts", "removed dates", "changed series", "unknown zones"],
 )
 def test_only_a_new_file_has_a_budget(text: str) -> None:
     with pytest.raises(ScheduleError) as refusal:
