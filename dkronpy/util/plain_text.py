@@ -50,3 +50,11 @@ def join_names(names: Sequence[str], limit: int = MAX_LISTED_NAMES) -> str:
     """Join at most `limit` names for a message, and count the rest: `a, b and 3 more`."""
     rest = f" and {len(names) - limit} more" if len(names) > limit else ""
     return ", ".join(names[:limit]) + rest
+
+
+def join_with_and(words: Sequence[str]) -> str:
+    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
+
+
+def join_with_or(words: Sequence[str]) -> str:
+    return " or ".join(filter(None, (", ".join(words[:-1]), words[-1])))

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
-import time
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.responses import encode
 from dkronpy.api.base.schemas import describe_job
-from dkronpy.api.base.time_slicer import SLICE_SECONDS
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.options.hidden_options import mask_hidden_options
@@ -22,12 +19,12 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.util.time_slices import cooperatively
 
 MAX_CACHED_JOBS: Final = 20_000
 _MAX_CACHED_LISTS: Final = 16
 """For how many sets of roles the array of all jobs is cached."""
 _SEARCHED_OPTIONS: Final = ("command", "script", "env_file", "url")
-_Item = TypeVar("_Item")
 NEVER: Final = 1 << 63
 
 
@@ -242,13 +239,3 @@ def _build_search_text(job: Job) -> str:
     for table in (job.tags, job.metadata):
         parts += [f"{key}={value}" for key, value in table.items()]
     return "\n".join(parts).lower()
-
-
-async def cooperatively(items: Iterable[_Item]) -> AsyncIterator[_Item]:
-    """Yield the items, and let other tasks run whenever the caller has worked on them for some milliseconds."""
-    until = time.monotonic() + SLICE_SECONDS
-    for item in items:
-        yield item
-        if time.monotonic() > until:
-            await asyncio.sleep(0)
-            until = time.monotonic() + SLICE_SECONDS

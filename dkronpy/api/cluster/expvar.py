@@ -10,10 +10,10 @@ from pathlib import Path
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
+from dkronpy.util.time_slices import cooperatively
 
 
 class MemorySchema(msgspec.Struct, frozen=True):

@@ -11,7 +11,6 @@ from aiohttp.web import Request
 from msgspec.structs import asdict
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import ExistingNode, PathText
 from dkronpy.api.base.query import QueryEntries, QueryText, integer, with_default
 from dkronpy.api.base.responses import HttpError
@@ -25,6 +24,7 @@ from dkronpy.core.options.executors import known_executors
 from dkronpy.core.options.options import OptionType, PluginDescription
 from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
 from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.time_slices import cooperatively
 
 # ---- /v1/nodes: the nodes, the number of their executions, and the jobs that can run on them.
 

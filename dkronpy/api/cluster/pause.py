@@ -14,7 +14,6 @@ from msgspec.structs import replace
 
 from dkronpy.api.base.access import Visibility, author_of
 from dkronpy.api.base.describe import JsonObject, object_of
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import NOTE_SCHEMA, InBody, parse_note
 from dkronpy.api.base.responses import parse_field
 from dkronpy.api.base.routing import ContextResource, route
@@ -30,6 +29,7 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
+from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 

@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from dkronpy.api.base.access import Visibility, author_of, caller, forbidden
 from dkronpy.api.base.context import ApiContext, CallerScope
 from dkronpy.api.base.describe import JsonObject, MediaTypes, array_of, schema_ref
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import ExistingJob, InBody
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import decode_bulk, read_body
@@ -46,6 +45,7 @@ from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError, OwnedByDirectoryError
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.time_slices import cooperatively
 
 _SHOWN_FIRES: Final = 3
 """How many fires of the old and the new schedule a dry run returns."""

@@ -10,7 +10,6 @@ from typing import Literal
 from msgspec.structs import replace
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.responses import FieldErrorSchema
 from dkronpy.api.jobs.validation import MAX_ERRORS, name_in
 from dkronpy.core.model.job import Job
@@ -21,6 +20,7 @@ from dkronpy.core.values.scalars import scalar_text
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writers.renames import was_renamed
 from dkronpy.util.plain_text import join_names
+from dkronpy.util.time_slices import cooperatively
 
 ApplyAction = Literal[
     "created", "changed", "renamed", "pruned", "deleted", "unchanged", "conflict", "refused", "failed"

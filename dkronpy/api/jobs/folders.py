@@ -15,7 +15,6 @@ from aiohttp.web import Request
 from dkronpy.api.base import query
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import STRING, HttpHeader, JobDocument, array_of, enum_of
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import Deferred
 from dkronpy.api.base.responses import JsonResponse, invalid, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
@@ -25,6 +24,7 @@ from dkronpy.core.model.job_state import JobStatus
 from dkronpy.storage.catalog.chains import find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.util.time_slices import cooperatively
 
 # ---- Sorts jobs into folders: by their name's prefix, owner, tags, concurrency groups, calendars or metadata.
 

@@ -14,7 +14,6 @@ from msgspec.structs import asdict, replace
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import array_of, schema_ref
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import TextFlag
 from dkronpy.api.base.requests import BULK_THREAD, decode_bulk, read_body
@@ -35,6 +34,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writing import OwnedByDirectoryError
 from dkronpy.util.plain_text import join_names
+from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 

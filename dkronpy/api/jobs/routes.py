@@ -16,7 +16,7 @@ from dkronpy.api.base.access import author_of, caller, check_environment, raise_
 from dkronpy.api.base.context import ApiContext, CallerScope
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
 from dkronpy.api.base.idempotency import result_gone
-from dkronpy.api.base.job_json import NEVER, cooperatively
+from dkronpy.api.base.job_json import NEVER
 from dkronpy.api.base.parameters import Deferred, ExistingJob, InBody, JobName
 from dkronpy.api.base.query import Alias, OptionalText, QueryFlag, SortOrder, TakeFlag, TextFlag, choice, integer
 from dkronpy.api.base.routing import ContextResource, route
@@ -40,6 +40,7 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writers.jobs import JobWriteResult, parent_errors
+from dkronpy.util.time_slices import cooperatively
 
 _RESPONSE_FIELDS: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
 """Clients may send the fields of a response back without a warning."""

@@ -14,7 +14,7 @@ from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject
-from dkronpy.api.base.job_json import JobJsonCache, cooperatively
+from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.parameters import ExistingJob, InBody, validate_count
 from dkronpy.api.base.query import FalseByDefault, JobNames, QueryTime, integer, with_default
 from dkronpy.api.base.responses import FieldErrorSchema, invalid
@@ -40,6 +40,7 @@ from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs, format
 from dkronpy.storage.catalog.job_names import find_job, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.threads import DaemonThreadPool
+from dkronpy.util.time_slices import cooperatively
 
 # ---- The next fires: GET /v1/jobs/{job}/next for a job, and POST /v1/schedule/preview for any schedule.
 

@@ -21,8 +21,8 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule.wording import TimeFormatter, format_span
-from dkronpy.core.schedule.zone_names import join_with_and
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
+from dkronpy.util.plain_text import join_with_and
 
 _MAX_NAMED_NODES: Final = 5
 _MIN_EXPLAINED_DELAY_NS: Final = 5 * SECOND

@@ -4,8 +4,6 @@ The mirror is the server's in-memory copy of the store. An edit of a job is adop
 
 from __future__ import annotations
 
-import asyncio
-import time
 from collections.abc import Sequence
 from typing import Final
 from urllib.parse import unquote
@@ -23,9 +21,9 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+from dkronpy.util.time_slices import cooperatively
 
 WATCH_GAP_MESSAGE: Final = "the watch of the store was interrupted for so long that edits are missing"
-_SLICE_SECONDS: Final = 0.005
 
 
 async def load_scheduler_state(resources: LeaderResources, epoch: int) -> SchedulerState:
@@ -45,11 +43,8 @@ async def load_scheduler_state(resources: LeaderResources, epoch: int) -> Schedu
     with mirror.subscribed(concurrent_changes.extend):
         # Loading 100,000 jobs takes seconds. If the event loop were blocked that long, the other servers would replace
         # this leader, and then every successor for the same reason.
-        until = time.monotonic() + _SLICE_SECONDS
-        for _ in scheduler.loading:
-            if time.monotonic() >= until:
-                await asyncio.sleep(0)
-                until = time.monotonic() + _SLICE_SECONDS
+        async for _ in cooperatively(scheduler.loading):
+            pass
     if mirror.reload_count != reload_count:
         raise LeadershipLostError(WATCH_GAP_MESSAGE)
     resources.suspension.attach(scheduler, fires_suspended=fires_suspended)

@@ -13,9 +13,9 @@ from dkronpy.core.schedule.icalendar import parse_zone_parameter, unfold
 from dkronpy.core.schedule.local_clock import set_bits
 from dkronpy.core.schedule.parser import parse_interval, resolve_cron_fields
 from dkronpy.core.schedule.wording import MONTH_NAMES, WEEKDAY_NAMES
-from dkronpy.core.schedule.zone_names import join_with_and, join_with_or
 from dkronpy.core.schedule.zones import split_zone_prefix
 from dkronpy.core.values.units import format_duration
+from dkronpy.util.plain_text import join_with_and, join_with_or
 
 
 def describe_schedule(text: str, job: str = "", hash: HashMethod = HashMethod.INDEPENDENT, timezone: str = "") -> str:

@@ -18,6 +18,7 @@ from typing import Final
 from zoneinfo import TZPATH, ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from dkronpy.core.schedule.errors import ScheduleError
+from dkronpy.util.plain_text import join_with_or
 
 # ---- Suggests IANA names for other names of time zones: abbreviations, offsets, those of Windows.
 
@@ -142,15 +143,6 @@ def _standard_offset(name: str) -> timedelta:
     """Return a zone's offset outside summer time."""
     zone = ZoneInfo(name)
     return min(datetime(2026, month, 1, tzinfo=UTC).astimezone(zone).utcoffset() or timedelta() for month in (1, 7))
-
-
-def join_with_and(words: Sequence[str]) -> str:
-    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
-
-
-def join_with_or(names: list[str]) -> str:
-    *others, last = names
-    return f"{', '.join(others)} or {last}" if others else last
 
 
 # ---- Find the IANA name of a host's time zone.

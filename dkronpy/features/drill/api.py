@@ -14,7 +14,6 @@ from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, object_of, schema_ref
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import ContextResource, route
@@ -35,6 +34,7 @@ from dkronpy.features.drill.verdict import DrillEvidence, FireAnomaly, FireFindi
 from dkronpy.storage.catalog.writing import EditConflictError
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.store.history import MAX_RUNS_PER_JOB
+from dkronpy.util.time_slices import cooperatively
 
 FAULT_DELAY_NS: Final = 2_900_000_000
 """The fault is injected this long after a whole second. The probe has run twice by then, and its next fire has to wait

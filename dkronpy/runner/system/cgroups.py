@@ -68,6 +68,18 @@ class Cgroup:
                 with suppress(ProcessLookupError):
                     _move_process(pid, target)
 
+    def remove(self) -> None:
+        """Remove the cgroup. The processes that are still in it go on, without the limits."""
+        try:
+            self.move_processes(self.path.with_name(_LEFT_BEHIND_CGROUP))
+            with suppress(FileNotFoundError):
+                self.path.rmdir()
+        except OSError as error:
+            if error.errno == errno.EBUSY:  # a process that is exiting can't be moved
+                asyncio.get_running_loop().call_later(_REMOVE_RETRY_SECONDS, self.remove)
+            else:
+                log.warning("can't remove the cgroup %s: %s", self.path, error.strerror)
+
 
 def _move_process(pid: int, target: Path) -> None:
     """Raises OSError."""
@@ -159,21 +171,9 @@ class RunCgroup(Cgroup):
         reaped = reaped or Usage(0)
         return Usage(max(cpu, reaped.cpu), max(peak, reaped.max_memory or 0) or None)
 
-    def remove(self) -> None:
-        """Remove the cgroup. The processes that are still in it go on, without the limits."""
-        try:
-            self.move_processes(self.path.with_name(_LEFT_BEHIND_CGROUP))
-            with suppress(FileNotFoundError):
-                self.path.rmdir()
-        except OSError as error:
-            if error.errno == errno.EBUSY:  # a process that is exiting can't be moved
-                asyncio.get_running_loop().call_later(_REMOVE_RETRY_SECONDS, self.remove)
-            else:
-                log.warning("can't remove the cgroup %s: %s", self.path, error.strerror)
-
 
 def remove_cgroups(root: Path, prefix: str, keep: Collection[str]) -> None:
     """Remove the cgroups of runs whose name is the prefix and anything that is not in `keep`."""
     for path in root.glob(f"{prefix}*"):
         if path.name.removeprefix(prefix) not in keep:
-            RunCgroup(path, 0, 0, 0, 0).remove()
+            Cgroup(path).remove()

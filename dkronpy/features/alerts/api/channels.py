@@ -12,7 +12,6 @@ from aiohttp.web import Request
 
 from dkronpy.api.base.access import Visibility, author_of
 from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import DeferredBody, InBody, RecordName, ValidRecordName
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond
@@ -39,6 +38,7 @@ from dkronpy.features.alerts.model.notification import Notification, Notificatio
 from dkronpy.features.alerts.state.recipients import cluster_recipients, rule_matches
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.util.time_slices import cooperatively
 
 # ---- Why channels can't send, as far as that is known without sending.
 

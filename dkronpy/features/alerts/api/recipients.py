@@ -21,7 +21,6 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL, NotifyEvent, NotifySettings, Urgency
 from dkronpy.core.schedule.wording import format_span
-from dkronpy.core.schedule.zone_names import join_with_and
 from dkronpy.core.values.fields import parse_document
 from dkronpy.features.alerts.api.channels import channel_fault
 from dkronpy.features.alerts.api.scope import AlertScope
@@ -33,6 +32,7 @@ from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.state import recipients as routing
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.job_names import find_job
+from dkronpy.util.plain_text import join_with_and
 
 _ROUTING_FIELDS: Final = ("notify", "tags", "metadata", "concurrency_groups", "owner", "owner_email")
 """The fields that decide who is notified about a job, besides its name."""

@@ -11,7 +11,7 @@ import msgspec
 
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
-from dkronpy.api.base.job_json import NEVER, cooperatively
+from dkronpy.api.base.job_json import NEVER
 from dkronpy.api.base.schemas import JobProblem, Timestamp
 from dkronpy.core.model.outage import Outage, OutageKind, Urgency
 from dkronpy.core.values.times import format_rfc3339
@@ -22,6 +22,7 @@ from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.util.time_slices import cooperatively
 
 _SEVERITY_RANKS: Final = {
     OutageKind.FAILED: 0,

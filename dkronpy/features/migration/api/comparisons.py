@@ -73,9 +73,9 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
             jobs = [self._require_compared(request, name) for name in names]
         else:
             jobs = [job.value for job in self._context.jobs(request) if self._is_compared(job.value)]
-        assessments, _ = await self._assess(request, jobs, agreed_for())
-        jobs.sort(key=lambda job: (assessments[job.name].rank, job.name))
         redaction = ChainRedaction(self._mirror, self._visibility_of(request))
+        assessments, _ = await self._assess(jobs, agreed_for(), redaction)
+        jobs.sort(key=lambda job: (assessments[job.name].rank, job.name))
         return [schemas.describe_comparison(job, redaction.migration(job), assessments[job.name]) for job in jobs]
 
     @route("GET /v1/jobs/{job}/comparison", Permission.VIEW, errors=[503])
@@ -84,9 +84,10 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
     ) -> schemas.ComparisonDetailsSchema:
         """How the job compares with its old scheduler, with each machine and the newest differences."""
         job = self._require_compared(request, name)
-        assessments, records = await self._assess(request, [job], agreed_for())
+        redaction = ChainRedaction(self._mirror, self._visibility_of(request))
+        assessments, records = await self._assess([job], agreed_for(), redaction)
         output = self._visibility_of(request).allows(Permission.OUTPUT, job.name)
-        migration = ChainRedaction(self._mirror, self._visibility_of(request)).migration(job)
+        migration = redaction.migration(job)
         return schemas.describe_details(job, migration, assessments[job.name], records.get(job.name), output=output)
 
     @route("POST /v1/comparisons", Permission.EDIT, errors=[404, 503, 507])
@@ -136,14 +137,13 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         return job.shadow or get_migration(self._mirror, job.name) is not None
 
     async def _assess(
-        self, request: Request, jobs: list[Job], agreed_for: DurationNs
+        self, jobs: list[Job], agreed_for: DurationNs, redaction: ChainRedaction
     ) -> tuple[dict[str, assessment.Assessment], Mapping[str, ComparisonRecord]]:
         """Return each job's assessment, and the records behind it. A dependent job is assessed by its root jobs."""
         roots = {job.name: self._find_roots(job) for job in jobs}
         all_roots = {root.name: root for some in roots.values() for root in some}
         records = await self._comparisons.read_records(list(all_roots) if len(all_roots) <= _MAX_SINGLE_READS else None)
         now = self._now()
-        redaction = ChainRedaction(self._mirror, self._visibility_of(request))
         assessments = dict.fromkeys(all_roots, assessment.NO_COUNTERPART)
         for name, job in all_roots.items():
             if (migration := get_migration(self._mirror, name)) is not None:

@@ -10,7 +10,6 @@ import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import FieldErrorSchema, parse_field
 from dkronpy.api.base.routing import ContextResource, route
@@ -22,6 +21,7 @@ from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.fields import SpecError
 from dkronpy.features.migration.sources.cron.pasted import PastedCrontab, PastedLine, read_pasted
 from dkronpy.util.threads import DaemonThreadPool
+from dkronpy.util.time_slices import cooperatively
 
 _SHOWN_FIRES: Final = 3
 _READER_THREAD: Final = DaemonThreadPool("the reading of crontabs")

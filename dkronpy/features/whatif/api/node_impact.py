@@ -8,7 +8,7 @@ from collections import defaultdict
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.job_json import NEVER, cooperatively
+from dkronpy.api.base.job_json import NEVER
 from dkronpy.api.base.parameters import ExistingNode
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
@@ -23,6 +23,7 @@ from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailability
 from dkronpy.features.whatif.forecast.fire_series import Effect
+from dkronpy.util.time_slices import cooperatively
 
 
 class ImpactedJobSchema(msgspec.Struct, frozen=True, gc=False):

@@ -12,13 +12,11 @@ import msgspec
 from aiohttp.web import Request
 from msgspec.structs import replace
 
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import Deferred, InBody
 from dkronpy.api.base.query import Alias, QueryText, QueryTexts, QueryTime, choice, integer, with_default
 from dkronpy.api.base.responses import JsonResponse, invalid, no_job, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import seconds_or_null, time_or_null
-from dkronpy.api.base.time_slicer import TimeSlicer
 from dkronpy.api.jobs.folders import JobFilters
 from dkronpy.api.jobs.placement import candidates_of
 from dkronpy.api.jobs.schedules import describe_schedule
@@ -40,6 +38,7 @@ from dkronpy.features.whatif.timeline.rescheduling import reschedule
 from dkronpy.features.whatif.timeline.tracks import FireForecast, RunInterval, TimelineBuilder, Track, TrackKind
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.util.time_slices import TimeSlicer, cooperatively
 from dkronpy.util.work import IncrementalWork
 
 MAX_DAYS: Final = 32

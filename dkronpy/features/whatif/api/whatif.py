@@ -12,13 +12,11 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from dkronpy.api.base.context import ApiContext
-from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.requests import as_object
 from dkronpy.api.base.responses import parse_field
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
-from dkronpy.api.base.time_slicer import TimeSlicer
 from dkronpy.api.jobs.apply import BULK_SCHEMAS, preview_exclusions, read_bulk_json, validate_jobs
 from dkronpy.api.jobs.apply_plan import after_renames
 from dkronpy.api.jobs.validation import MAX_ERRORS
@@ -38,6 +36,7 @@ from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailabil
 from dkronpy.features.whatif.forecast.comparison import BusyMinute, ChangedRuns, Scenario, ScenarioComparison
 from dkronpy.features.whatif.forecast.fire_series import Effect, EffectExample
 from dkronpy.features.whatif.model import WhatIfRequest
+from dkronpy.util.time_slices import TimeSlicer, cooperatively
 from dkronpy.util.work import IncrementalWork
 
 DEFAULT_DAYS: Final = 31

@@ -154,7 +154,7 @@ async def test_edits_that_the_watch_missed_are_read() -> None:
 async def test_other_tasks_go_on_while_the_state_loads_and_their_edits_reach_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(state_sync, "_SLICE_SECONDS", 0)
+    monkeypatch.setattr("dkronpy.util.time_slices.SLICE_SECONDS", -1)
     async with leading() as bench:
         resources = bench.leader._resources
         for number in range(50):

@@ -7,15 +7,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.api.base import job_json, time_slicer
-from dkronpy.api.base.time_slicer import Pacer
+from dkronpy.api.base import pacer
+from dkronpy.api.base.pacer import Pacer
+from dkronpy.util import time_slices
 
 
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     fake = SimpleNamespace(now=0.0)
     fake.monotonic = lambda: fake.now
-    for module in (time_slicer, job_json):
+    for module in (pacer, time_slices):
         monkeypatch.setattr(module, "time", fake)
     return fake
 
@@ -24,7 +25,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 async def test_the_scheduler_gets_all_its_turns_after_a_slow_step(
     clock: SimpleNamespace, seconds: float, expected: str
 ) -> None:
-    pacer = Pacer()
+    shared = Pacer()
     order: list[str] = []
 
     async def request(number: int) -> int:
@@ -37,7 +38,7 @@ async def test_the_scheduler_gets_all_its_turns_after_a_slow_step(
             await asyncio.sleep(0)
         order.append("s")
 
-    results = await asyncio.gather(*(pacer.run(request(number)) for number in range(3)), scheduler())
+    results = await asyncio.gather(*(shared.run(request(number)) for number in range(3)), scheduler())
     assert results == [0, 1, 2, None]
     assert "".join(order) == expected
 
@@ -66,7 +67,7 @@ async def test_a_cancelled_request_cleans_up(clock: SimpleNamespace, turns: int)
 
 async def test_each_slow_item_ends_a_turn(clock: SimpleNamespace) -> None:
     order: list[object] = []
-    async for seconds in job_json.cooperatively([0, 1, 0]):
+    async for seconds in time_slices.cooperatively([0, 1, 0]):
         asyncio.get_running_loop().call_soon(order.append, "other")
         clock.now += seconds
         order.append(seconds)

@@ -1,4 +1,4 @@
-"""Keeps requests from holding up the scheduler on the event loop: long work runs in slices, and slow requests pause."""
+"""Keeps requests from holding up the scheduler on the event loop, by pausing them after a slow step."""
 
 from __future__ import annotations
 
@@ -8,31 +8,9 @@ import types
 from collections.abc import Awaitable, Generator
 from typing import Any, Final, TypeVar
 
-from dkronpy.util.work import IncrementalWork
-
-SLICE_SECONDS: Final = 0.003
 _SLOW_STEP_SECONDS: Final = 0.01
 _MAX_PAUSE_SECONDS: Final = 0.1
 _Result = TypeVar("_Result")
-
-
-class TimeSlicer:
-    """Requests that share a slicer take turns, so many requests delay other tasks no more than one does."""
-
-    def __init__(self) -> None:
-        self._lock = asyncio.Lock()
-
-    async def run(self, work: IncrementalWork[_Result]) -> _Result:
-        """Run a generator, which yields wherever it may be interrupted, and return its result."""
-        while True:
-            async with self._lock:
-                until = time.monotonic() + SLICE_SECONDS
-                try:
-                    while time.monotonic() < until:
-                        next(work)
-                except StopIteration as done:
-                    return done.value
-                await asyncio.sleep(0)
 
 
 class Pacer:
