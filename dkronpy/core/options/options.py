@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import shlex
 from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from typing import Any, Final, TypeAlias, TypeVar
@@ -13,6 +12,7 @@ import msgspec
 
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.units import SECOND, parse_bytes, parse_duration
+from dkronpy.core.values.words import split_shell_words
 
 # ---- Reads the text options of executors and processors.
 
@@ -208,7 +208,7 @@ def _parse_command(text: str) -> tuple[str, ...]:
     if text.lstrip()[:1] == "[":
         return _parse_list(text)
     try:
-        words = tuple(shlex.split(reject_nul(text)))
+        words = tuple(split_shell_words(reject_nul(text)))
     except ValueError as error:
         raise ValueError(f"can't be split into words ({error}): close the quote, or write a list") from None
     return _parse_list(text) if words and "," in words[0] else words  # Dkron's form: `echo, some words`

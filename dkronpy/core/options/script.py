@@ -5,11 +5,11 @@ The node starts the interpreter itself instead of executing the file, which a `n
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from dkronpy.core.options.options import FieldProblem, reject_nul
+from dkronpy.core.values.words import split_shell_words
 
 MAX_SCRIPT_BYTES: Final = 64_000
 """Half of a job's largest size, which leaves room for escapes and for the other fields."""
@@ -56,7 +56,7 @@ def _parse_interpreter(line: str) -> tuple[str, ...]:
             return env[1], f"-S {env[2]}"
         line = env[2]  # The node searches PATH itself, and so can say that the interpreter is missing.
     try:
-        words = shlex.split(line)
+        words = split_shell_words(line)
     except ValueError as error:
         raise ValueError(f"its #! line can't be split into words ({error}): close the quote") from None
     if not words:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import base64
 import functools
 import re
-import shlex
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
@@ -27,6 +26,7 @@ from dkronpy.core.options.process_limits import NO_PROCESS_LIMITS, ProcessLimits
 from dkronpy.core.options.script import Script, parse_script, runs_script
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.units import SECOND, DurationNs, parse_bytes, parse_duration
+from dkronpy.core.values.words import split_shell_words
 
 # ---- Finds shell syntax in commands that run without a shell.
 
@@ -71,8 +71,9 @@ def find_shell_syntax(command: str) -> tuple[str, ...]:
     syntax: dict[str, None] = {}
     previous_word = ""
     for word in masked.split():
-        for match in _SYNTAX_PATTERN.finditer(word):
-            text = match[0] if match["operator"] else match[0][0]
+        # `_is_literal` searches the word, so it must not be asked again for each repetition.
+        for operator, expansion, comment in dict.fromkeys(_SYNTAX_PATTERN.findall(word)):
+            text = operator or comment or expansion[0]
             if not _is_literal(text, word, previous_word):
                 syntax[text] = None
         previous_word = word
@@ -106,8 +107,6 @@ def _is_literal(syntax: str, word: str, previous_word: str) -> bool:
 # ---- The config of the executor `shell`, which runs a command.
 
 _MAX_ARG_BYTES: Final = 131_071  # bytes: Linux' MAX_ARG_STRLEN less the closing NUL
-_WORD_PATTERN: Final = re.compile(r"[^ \t\r\n]+")  # separated by what shlex treats as white space
-_QUOTING_PATTERN: Final = re.compile(r"""['"\\]""")
 _ACCOUNT_PATTERN: Final = re.compile(r"[^\s:\0]+")
 
 
@@ -189,8 +188,7 @@ def _wrap_in_shell(text: str) -> tuple[str, ...]:
 def _split_command(text: str) -> tuple[str, ...]:
     _validate_argument(text)
     try:
-        # Avoid shlex where possible: it takes 40 µs even for a short command.
-        return tuple(shlex.split(text) if _QUOTING_PATTERN.search(text) else _WORD_PATTERN.findall(text))
+        return tuple(split_shell_words(text))
     except ValueError as error:
         raise ValueError(f"can't be split into words ({error}): close the quote or set shell to true") from None
 

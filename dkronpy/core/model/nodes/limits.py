@@ -5,7 +5,6 @@ The node enforces them before it starts a job, and the servers use the same rule
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from functools import cache
@@ -18,6 +17,7 @@ from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.options.later_options import find_file_option
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.shell import SHELL_ARGV, SHELL_DESCRIPTION, parse_shell
+from dkronpy.core.values.words import split_shell_words
 
 # ---- An entry of `allow-commands`: variables that the job may set, the program, and its arguments.
 
@@ -58,7 +58,7 @@ def parse_allowed_command(text: str) -> AllowedCommand:
         variables[match[1]] = match[2]
         rest = rest[match.end() :]
     try:
-        words = shlex.split(rest)
+        words = split_shell_words(rest)
     except ValueError as error:
         raise ValueError(f'"{text}" can\'t be split into words ({error}): close the quote') from None
     if not words:

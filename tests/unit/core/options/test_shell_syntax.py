@@ -66,3 +66,7 @@ def test_accepts_what_a_program_gets_as_it_is(command: str) -> None:
 def test_quoted_text_needs_no_shell(text: str) -> None:
     find_shell_syntax(text)
     assert not find_shell_syntax("echo '" + text.replace("'", "") + "'")
+
+
+def test_a_huge_word_full_of_operators_is_searched() -> None:
+    assert find_shell_syntax("a;" * 500_000) == (";",)
