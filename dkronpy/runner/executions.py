@@ -352,7 +352,7 @@ class ExecutionManager(ExecutionListener):
                     self.on_finished(execution, state, error=error, quiet=True, connect_error=connect_error)
 
         self.on_started(execution, Spawned(execution.id, time.time_ns()))
-        execution.http_task = self._loop.create_task(self._http.run(config, write))
+        execution.http_task = self._loop.create_task(self._http.run(config, write, execution.output.piece_bytes))
         execution.http_task.add_done_callback(done)
 
     def _report_new_output(self) -> None:

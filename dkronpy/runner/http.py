@@ -52,8 +52,8 @@ class HttpJobClient:
         self._session: aiohttp.ClientSession | None = None
         self._searcher = PatternSearcher()
 
-    async def run(self, config: HttpConfig, write: Callable[[bytes], None]) -> HttpOutcome:
-        """Send the request, and pass the body of the response to `write`."""
+    async def run(self, config: HttpConfig, write: Callable[[bytes], None], piece_bytes: int = 1 << 16) -> HttpOutcome:
+        """Send the request, and pass the body of the response to `write`, in pieces of at most `piece_bytes`."""
         progress = RequestProgress()
         timeout = asyncio.timeout(config.timeout / 1e9 or None)
         stall: list[str] = []
@@ -62,7 +62,7 @@ class HttpJobClient:
         timer = loop.call_at(timeout.when() or math.inf, lambda: stall.extend(progress.describe_stall()))
         try:
             async with timeout:
-                status, body = await self._exchange(config, progress, write)
+                status, body = await self._exchange(config, progress, write, piece_bytes)
         except (aiohttp.ClientError, HttpProcessingError, OSError, ValueError) as error:
             if timeout.expired():
                 phase, connect_error = stall
@@ -77,7 +77,7 @@ class HttpJobClient:
         return HttpOutcome(ExecutionState.FAILED if problem else ExecutionState.SUCCESS, problem)
 
     async def _exchange(
-        self, config: HttpConfig, progress: RequestProgress, write: Callable[[bytes], None]
+        self, config: HttpConfig, progress: RequestProgress, write: Callable[[bytes], None], piece_bytes: int
     ) -> tuple[int, bytearray]:
         """Return the status, and as much of the body as `expectBody` needs."""
         body = bytearray()
@@ -95,10 +95,12 @@ class HttpJobClient:
                 url = config.display_url or config.url
                 log.info("%s %s answered %d: %s", config.method, url, response.status, dict(response.headers))
             with _fail_on_invalid_chunk(response):
-                async for chunk in response.content.iter_any():
+                async for chunk in response.content.iter_chunked(piece_bytes):
                     write(chunk)
                     if config.body_pattern is not None and len(body) < _MAX_SEARCHED_BYTES:
                         body += chunk
+                    if len(chunk) == piece_bytes:
+                        await asyncio.sleep(0)  # Reading buffered bytes gives no other task a turn.
         return response.status, body
 
     async def _check_response(self, config: HttpConfig, sender: str, status: int, body: bytearray) -> str:

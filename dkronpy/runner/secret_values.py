@@ -43,6 +43,11 @@ class SecretMask:
         self._masked_prefix = 0
         """How many bytes at the start of `_pending` belong to a secret for which `***` was already returned."""
 
+    @property
+    def searches(self) -> int:
+        """How often `feed` searches each piece of output."""
+        return len(self._needles)
+
     def feed(self, data: bytes, *, last: bool = False) -> bytes:
         """Add a piece of output, and return the masked bytes that are safe to show. With `last`, hold nothing back."""
         data = self._pending + data
@@ -62,20 +67,26 @@ class SecretMask:
 
     def mask_text(self, text: str) -> str:
         """Return a whole text without the secrets."""
-        masked = SecretMask(())
-        masked._needles = self._needles
-        return masked.feed(text.encode(errors="replace"), last=True).decode(errors="replace")
+        return self._narrow_to(text).feed(text.encode(errors="replace"), last=True).decode(errors="replace")
 
     def mask_json(self, data: str) -> str:
         """Return compact JSON without the secrets, which may also be numbers or have escaped characters."""
+        narrowed = self._narrow_to("".join(map(_decode_scalar, _JSON_SCALAR_PATTERN.findall(data))))
 
         def mask_scalar(match: re.Match[str]) -> str:
-            text = msgspec.json.decode(match[0], type=str) if match[0].startswith('"') else match[0]
-            masked = self.mask_text(text)
+            text = _decode_scalar(match[0])
+            masked = narrowed.mask_text(text)
             return match[0] if masked == text else msgspec.json.encode(masked).decode()
 
         result = _JSON_SCALAR_PATTERN.sub(mask_scalar, data)
         return result if self.mask_text(result) == result else '"***"'  # a secret may be JSON itself
+
+    def _narrow_to(self, text: str) -> SecretMask:
+        """Return a new mask that only searches for what this text contains."""
+        data = text.encode(errors="replace")
+        mask = SecretMask(())
+        mask._needles = tuple(needle for needle in self._needles if needle in data)
+        return mask
 
     def _find_secrets(self, data: bytes) -> list[tuple[int, int]]:
         """Return the sorted (start, end) offsets of the secrets in `data`. They may overlap."""
@@ -116,6 +127,10 @@ class HideAllMask(SecretMask):
 
     def mask_json(self, data: str) -> str:
         return ""
+
+
+def _decode_scalar(text: str) -> str:
+    return msgspec.json.decode(text, type=str) if text.startswith('"') else text
 
 
 def _iter_encodings(secret: str) -> Iterator[bytes]:

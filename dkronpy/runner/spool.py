@@ -71,6 +71,7 @@ MAX_INLINE_BYTES: Final = 8 << 10
 """The most bytes of output that a result carries with it."""
 
 _MAX_DRAIN_BYTES: Final = 256 << 10  # After this much, the other executions get a turn.
+_MIN_PIECE_BYTES: Final = 1 << 10
 _SPLICE_UNSUPPORTED_ERRNOS: Final = frozenset({errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EPERM})
 """How a file system, a kernel or a seccomp filter refuses `splice`."""
 
@@ -166,6 +167,12 @@ class SpoolOutput:
     def inline_data(self) -> bytes:
         """The whole output if it is at most `MAX_INLINE_BYTES` bytes long, otherwise empty."""
         return self.tail if len(self.tail) == self.size else b""
+
+    @property
+    def piece_bytes(self) -> int:
+        """How much to read before other executions get a turn. Each line of a secret makes masking slower."""
+        searches = 0 if self.mask is None else self.mask.searches
+        return max(_MAX_DRAIN_BYTES // max(searches, 1), _MIN_PIECE_BYTES)
 
     def copy_to(self, directory: Path) -> None:
         """Also write the output to a file in the run's directory, beginning with the bytes that this file lacks."""

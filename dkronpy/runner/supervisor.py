@@ -292,10 +292,9 @@ class ProcessSupervisor:
         elif execution.spawned is not None and execution.spawned.deadline:
             execution.timer = self._loop.call_at(execution.spawned.deadline / 1e9, self._time_out, execution)
 
-    def _on_readable(self, execution: LocalExecution) -> None:
+    def _on_readable(self, execution: LocalExecution, *, whole: bool = False) -> None:
         before = execution.output.size
-        if not execution.output.drain(execution.pipe):
-            self._drop_pipe(execution)
+        self._read_pipe(execution, whole=whole)
         if execution.output.size > before:
             self._listener.on_output(execution)
         if execution.has_trailing_output and execution.pipe < 0:
@@ -314,14 +313,20 @@ class ProcessSupervisor:
             copy = execution.output.copy
             if copy is not None and copy.has_waiting_reader:
                 if execution.pipe >= 0:
-                    self._on_readable(execution)
+                    self._on_readable(execution, whole=True)
                 copy.release_lease()
                 self._loop.call_later(_FIRST_LEASE_DELAY_SECONDS, self._acquire_lease, execution)
 
     def _read_rest(self, execution: LocalExecution) -> None:
-        """Read everything that is in the pipe now. Close the pipe if no process has it open any more."""
-        pipe = execution.pipe
-        if pipe >= 0 and not execution.output.drain(pipe, fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ)):
+        """Read what an ended process has left in the pipe. Masking takes time, so it continues as trailing output."""
+        self._read_pipe(execution, whole=execution.output.mask is None)
+
+    def _read_pipe(self, execution: LocalExecution, *, whole: bool) -> None:
+        """Read a piece of what is in the pipe now, or the whole. Close the pipe if no process has it open any more."""
+        if (pipe := execution.pipe) < 0:
+            return
+        limit = fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ) if whole else execution.output.piece_bytes
+        if not execution.output.drain(pipe, limit):
             self._drop_pipe(execution)
 
     def _drop_pipe(self, execution: LocalExecution) -> None:
@@ -415,7 +420,8 @@ class ProcessSupervisor:
             arguments = (execution, checks_left - 1, quiet_left - 1, execution.output.size)
             execution.timer = self._loop.call_later(_TRAILING_INTERVAL_SECONDS, self._wait_for_output, *arguments)
             return
-        if quiet_left:
+        self._read_pipe(execution, whole=True)
+        if quiet_left and execution.pipe >= 0:
             execution.output.add_note(_OUTPUT_CUT_NOTE)
         self._finish(execution)
 

@@ -73,6 +73,15 @@ async def test_returned_data_and_the_reason_why_it_is_not_kept_hide_secrets(agen
         assert (ended.data, problem in ended.error) == (data, True)
 
 
+async def test_output_is_complete_if_a_secret_has_so_many_lines_that_masking_outlasts_the_job(agent: Agent):
+    secret = "\n".join(map(str, range(1000, 2000)))
+    order = agent.order('echo "$A"; seq 2000 9999; echo "$A"', env="A={{secret: db}}")
+    assert await agent.runner.start([msgspec.structs.replace(order, secrets={"db": secret})]) == {}
+    ended = await agent.end(order.key)
+    shown = "***\n" * 1000 + "".join(f"{number}\n" for number in range(2000, 10_000)) + "***\n" * 1000
+    assert (ended.state, ended.sha256) == (ExecutionState.SUCCESS, hashlib.sha256(shown.encode()).hexdigest())
+
+
 async def test_the_next_runner_masks_secrets_too(agent: Agent):
     command = f'echo "$A"; read wait < {fifo(agent)}; echo "again $A"'
     key = await start(agent, command, env="A={{secret: db}}")
