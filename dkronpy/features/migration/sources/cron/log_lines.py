@@ -17,8 +17,8 @@ from dkronpy.features.migration.sources.journal import JournalEntry
 
 # ---- cron's messages.
 
-RUN_LINE_PATTERN: Final = re.compile(rb"\) (?:CMD|CMDEND|END|error) \(| cmd ")
-"""A quick filter: every log line about a run contains a match."""
+RUN_LINE_PATTERN: Final = re.compile(rb"\) (?:CMD|CMDEND|END|error) \(.*| cmd .*")
+"""A quick filter: every log line about a run contains one match."""
 _VIXIE_PATTERN: Final = re.compile(
     r"\((?P<user>\S+)\) (?P<kind>CMD|CMDEND|END) \((?:\[(?P<pid>\d+)\] )?(?P<command>.*?)\)?"
 )
@@ -81,8 +81,9 @@ _TIMESTAMP_PATTERN: Final = re.compile(
     re.VERBOSE | re.ASCII,
 )
 _SENDER_PATTERN: Final = re.compile(
-    r"""(?:(?!cron\.\w+[ ])(?P<host>\S+)[ ])?(?:cron\.\w+[ ])?(?:\S*cron[^\s\[]*|\S+\.scope)(?:\[(?P<pid>\d+)\])?:[ ]
-    | (?P<origin>\S+)[ ]\S*cron\S*[ ](?:(?P<process>\d+)|-)[ ]\S+[ ](?:-|(?:\[(?:[^\]\\]|\\.)*\])+)[ ]""",
+    r"""(?:(?!cron\.\w+[ ])(?P<host>\S+)[ ])?(?:cron\.\w+[ ])?
+      (?:(?>\S*cron)[^\s\[]*|\S+\.scope)(?:\[(?P<pid>\d+)\])?:[ ]
+    | (?P<origin>\S+)[ ](?>\S*cron)\S*[ ](?:(?P<process>\d+)|-)[ ]\S+[ ](?:-|(?:\[(?:[^\]\\]|\\.)*\])+)[ ]""",
     re.VERBOSE | re.IGNORECASE | re.ASCII,
 )
 """Matches the host and program after the timestamp: traditional, with BusyBox's priority, or as in RFC 5424."""

@@ -192,10 +192,8 @@ def _read_compressed(path: Path) -> bytes:
 
 
 def _find_run_lines(block: bytes) -> list[str]:
-    starts = dict.fromkeys(
-        block.rfind(b"\n", 0, match.start()) + 1 for match in log_lines.RUN_LINE_PATTERN.finditer(block)
-    )
-    lines = (block[start : end if (end := block.find(b"\n", start)) >= 0 else None] for start in starts)
+    matches = log_lines.RUN_LINE_PATTERN.finditer(block)
+    lines = (block[block.rfind(b"\n", 0, match.start()) + 1 : match.end()] for match in matches)
     from_cron = (line for line in lines if b"cron" in line.lower() or b".scope" in line)
     return [line.lstrip(b"\0").decode(errors="replace") for line in from_cron]
 

@@ -21,6 +21,8 @@ _MAX_START_DELAY_NS: Final = 180 * MINUTE
 _MIN_TRUNCATED_CHARS: Final = 120
 """A logged command of this length may have been truncated. BusyBox's syslogd keeps about 200 characters."""
 _UNPRINTABLE_PATTERN: Final = re.compile(rb"[^ -~]|#011")
+_OUTER_BLANKS_PATTERN: Final = re.compile(r"(?<! )(?<!\^[IM])(?: |\^[IM])+$|^(?: |\^I)+")
+"""Matches the blanks at both ends. The look-behinds keep the search linear: it tries each row of blanks only once."""
 
 
 class CronLine(NamedTuple):
@@ -95,7 +97,7 @@ def _normalize(text: str) -> str:
         return b"^%c" % (code ^ 64) if code < 128 else b"%03o" % code
 
     plain = _UNPRINTABLE_PATTERN.sub(escape, text.encode(errors="surrogateescape")).decode().replace("\\", "")
-    return re.sub(r"^(?: |\^I)+|(?: |\^[IM])+$", "", plain)
+    return _OUTER_BLANKS_PATTERN.sub("", plain)
 
 
 def _collect_runs(events: Iterable[CronEvent]) -> dict[tuple[str, str], list[LoggedRun]]:

@@ -242,3 +242,17 @@ def test_a_line_with_another_time_is_still_observed_and_a_deleted_one_is_absent(
         (["11:55:01"], False),
         ([], True),
     ]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        f"web CRON[77]: (root) CMD (a{' ' * 1_000_000}b)",
+        f"web {'cron' * 250_000} {RUN}",
+        f"web other: {' cmd ' * 2_000_000}",
+    ],
+    ids=["blanks", "sender", "marks"],
+)
+def test_a_huge_line_is_read_past(machine: CronMachine, line: str) -> None:
+    (seen,) = read(machine, f"Nov  2 12:30:00 {line}\n" + log("13:00:01 backup"))
+    assert starts(seen) == ["12:00:01"]
