@@ -61,9 +61,10 @@ class OnCalendar:
 
     def fires(self, after: TimeNs, count: int, zone: str = "") -> list[TimeNs]:
         """Return the first `count` trigger times after `after`, by systemd's rules. `zone` is the machine's."""
-        return list(islice(self._fires(after, ZoneInfo(self.zone or zone or local_zone())), count))
+        return list(islice(self.iter_fires(after, zone), count))
 
-    def _fires(self, after: TimeNs, zone: ZoneInfo) -> Iterator[TimeNs]:
+    def iter_fires(self, after: TimeNs, machine_zone: str) -> Iterator[TimeNs]:
+        zone = ZoneInfo(self.zone or machine_zone or local_zone())
         clock = list(product(sorted(self.hours or range(24)), sorted(self.minutes or range(60))))
         seconds = sorted(self.seconds or range(60))
         for day in self._days_from(datetime.fromtimestamp(after // SECOND, zone).date()):

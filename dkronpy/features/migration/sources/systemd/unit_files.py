@@ -97,7 +97,7 @@ def _join_lines(text: str) -> Iterator[tuple[int, str]]:
             continue
         first = first or number
         joined += line
-        if (len(joined) - len(joined.rstrip("\\"))) % 2:
+        if (len(line) - len(line.rstrip("\\"))) % 2:
             joined = joined[:-1] + " "
             continue
         if whole := joined.strip(WHITE_SPACE):

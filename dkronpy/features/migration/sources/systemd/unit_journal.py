@@ -50,12 +50,7 @@ class TimerTiming(NamedTuple):
         return self.delay + _MAX_STARTUP_NS
 
     def fires(self, after: TimeNs) -> Iterator[TimeNs]:
-        return heapq.merge(*(self._fires(calendar, after) for calendar in self.calendars))
-
-    def _fires(self, calendar: OnCalendar, after: TimeNs) -> Iterator[TimeNs]:
-        while fires := calendar.fires(after, 200, self.zone):
-            yield from fires
-            after = fires[-1]
+        return heapq.merge(*(calendar.iter_fires(after, self.zone) for calendar in self.calendars))
 
 
 def unit_of(entry: JournalEntry, *, user: bool) -> str:

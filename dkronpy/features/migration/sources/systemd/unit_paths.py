@@ -18,6 +18,8 @@ SYSTEM_UNIT_DIRS: Final = tuple(Path(prefix, "systemd/system") for prefix in _SY
 _USER_PREFIXES: Final = ("/etc", "/run", "/usr/local/share", "/usr/share", "/usr/local/lib", "/usr/lib")
 _USER_UNIT_DIRS: Final = tuple(Path(prefix, "systemd/user") for prefix in _USER_PREFIXES)
 _HOME_UNIT_DIRS: Final = (".config/systemd/user", ".local/share/systemd/user")
+_MAX_UNIT_CHARS: Final = 128_000
+"""Bounds the time that a conversion takes. No job is larger."""
 
 
 class UnitSearchPath(NamedTuple):
@@ -37,11 +39,15 @@ class UnitSearchPath(NamedTuple):
         if self._is_masked(path):
             raise UnitError(f"{path} is masked (empty, or a link to /dev/null), so systemd never starts it")
         unit = SystemdUnit(name, path, self.machine, self.owner)
+        size = 0
         for part in (path, *self._drop_ins(name)):
             try:
-                parse_unit(read_source_text(self._resolve(part)), str(part), unit)
+                text = read_source_text(self._resolve(part))
             except FormatError as error:
                 raise UnitError(f"{part}: {error}") from error
+            if (size := size + len(text)) > _MAX_UNIT_CHARS:
+                raise UnitError(f"{part}: with its drop-ins, {name} has over {_MAX_UNIT_CHARS} characters: shorten it")
+            parse_unit(text, str(part), unit)
         return unit
 
     def _drop_ins(self, name: str) -> list[Path]:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from dkronpy.core.values.units import format_duration
-from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.imported_job import (
     ImportedJob,
@@ -70,6 +70,8 @@ _PROCESS_SETTINGS: Final = ("Type", "Environment", "EnvironmentFile", "User", "G
 """These settings, the limits above and the `Exec…` commands have an equivalent in a job."""
 _DESCRIPTIVE_SETTINGS: Final = frozenset({"Description", "Documentation", "SourcePath"})
 """Settings that are purely descriptive, so that dropping them isn't reported."""
+_MAX_REPEATED_CHARS: Final = 1_000_000
+"""Limits the text that a job's command repeats: the values of variables, and the lines that load files."""
 
 
 def add_service(draft: ImportedJob, service: SystemdUnit, locale: dict[str, str]) -> list[Json]:
@@ -87,7 +89,8 @@ def add_service(draft: ImportedJob, service: SystemdUnit, locale: dict[str, str]
     commands = _read_commands(service, env, from_files)
     if not service.all("Service", "ExecStart") or not commands:
         raise UnitError(f"{service.path} has no ExecStart, so there is nothing to run")
-    for word in (word for command in commands for word in command.dropped):
+    _check_repetition(service, len(commands) * sum(map(len, load_commands)))
+    for word in dict.fromkeys(word for command in commands for word in command.dropped):
         note = f"systemd drops the argument {word!r}, because it is not a variable's name; so does the job"
         draft.add_change(ChangeKind.MEANING, note)
     if load_commands:
@@ -166,14 +169,22 @@ def _read_environment_files(draft: ImportedJob, service: SystemdUnit) -> tuple[l
 
 def _read_commands(service: SystemdUnit, env: dict[str, str], from_files: dict[str, str]) -> list[UnitCommand]:
     known = {name: value for name, value in env.items() if name not in from_files}
-    split = [name for name, value in from_files.items() if not unit_commands.splits_alike(value)]
+    split = {f"${name}" for name, value in from_files.items() if not unit_commands.splits_alike(value)}
+    settings = [setting for key in _command_settings(service) for setting in service.all("Service", key)]
+    words = (word for setting in settings for line in setting.read(unit_files.split_commands) for word in line)
+    _check_repetition(service, sum(len(known.get(word[1:], "")) for word in words if word.startswith("$")))
     commands: list[UnitCommand] = []
-    for setting in (setting for key in _command_settings(service) for setting in service.all("Service", key)):
-        if name := next((name for name in split if f"${name}" in setting.text.split()), ""):
-            reason = f"a shell splits ${name}, which an EnvironmentFile sets, differently than systemd"
+    for setting in settings:
+        if variable := next((word for word in setting.text.split() if word in split), ""):
+            reason = f"a shell splits {variable}, which an EnvironmentFile sets, differently than systemd"
             raise UnitError(f"{setting.location}: {reason}: write the arguments here")
         commands += setting.read(lambda text: unit_commands.parse_commands(text, SpecifierExpander(service), known))
     return commands
+
+
+def _check_repetition(service: SystemdUnit, chars: int) -> None:
+    if chars > _MAX_REPEATED_CHARS:
+        raise UnitError(f"{service.path}: with their variables, its commands are too long: move them into a script")
 
 
 def _command_settings(service: SystemdUnit) -> tuple[str, ...]:
@@ -213,5 +224,4 @@ def report_left_out(draft: ImportedJob, unit: SystemdUnit, section: str, known: 
             if key not in known and key not in _DESCRIPTIVE_SETTINGS and settings and not key.startswith("X-"):
                 values = " ".join(setting.text for setting in settings)
                 draft.add_change(ChangeKind.LEFT_OUT, f"[{name}] {key}={values[:80]} is not imported")
-    for text in unit.ignored:
-        draft.add_change(ChangeKind.LEFT_OUT, text)
+    draft.changes += tuple(ImportChange(ChangeKind.LEFT_OUT, text) for text in unit.ignored)

@@ -472,3 +472,16 @@ def test_a_shell_reads_the_accepted_variables_alike(
         script = f"set -a; . {path.parent}/all.env; env -0"
         found = subprocess.run(["/bin/sh", "-c", script], env={}, capture_output=True, text=True, check=True).stdout
         assert accepted.items() <= dict(line.split("=", 1) for line in found.split("\0")[:-1]).items()
+
+
+@pytest.mark.parametrize(
+    ("service", "fix"),
+    [
+        ("x\n" * 1_000_000, "shorten it"),
+        (f"Environment=A={'*' * 60_000}\nExecStart=/bin/echo {'$A ' * 20_000}", "script"),
+        ("EnvironmentFile=-/nonexistent\n" * 2000 + f"ExecStart={'a ; ' * 15_000}", "script"),
+    ],
+    ids=["lines", "variables", "files"],
+)
+def test_a_service_that_would_take_too_long_to_convert_is_refused(tmp_path: Path, service: str, fix: str) -> None:
+    assert fix in one(tmp_path, "[Timer]\nOnCalendar=daily\n", SERVICE + service).problem
