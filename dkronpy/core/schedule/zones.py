@@ -91,14 +91,28 @@ class Zone:
 
     def to_local(self, second: int) -> int:
         """Return what the local clock shows at ``second`` (since the epoch), in seconds since its own 1970."""
-        return second + self.span(min(max(second, 0), LAST_SECOND)).offset
+        offset = self._steady_offset(second, second)
+        return second + (self.span(min(max(second, 0), LAST_SECOND)).offset if offset is None else offset)
 
     def to_utc(self, local: int) -> int:
         """Return the first Unix second at which the local clock shows ``local``, or has just skipped it."""
+        if (offset := self._steady_offset(local - 2 * DAY_SECONDS, local + 2 * DAY_SECONDS)) is not None:
+            return local - offset
         span = self.span(min(max(local - 2 * DAY_SECONDS, 0), LAST_SECOND))
         while local >= span.end + span.offset:
             span = self.span(span.end)
         return max(local - span.offset, span.start)
+
+    def _steady_offset(self, first: int, last: int) -> int | None:
+        """Return the offset of a few days, or None if it may change in them. For dates that are spread over many years,
+        this is much faster than finding their spans."""
+        if first < FIRST_SECOND or last > LAST_SECOND:
+            return None
+        known = self._last
+        if known.start <= first and last < known.end:
+            return known.offset
+        offset = self._offset(first)
+        return offset if first == last or self._offset(last) == offset else None
 
     def _offset(self, second: int) -> int:
         offset = datetime.fromtimestamp(second, self._info).utcoffset()
@@ -194,6 +208,9 @@ class _SwitchedZone(Zone):
 
     def next_zone_switch(self, second: int) -> int | None:
         return (self._before.next_zone_switch(second) or self._since) if second < self._since else None
+
+    def _steady_offset(self, first: int, last: int) -> int | None:
+        return super()._steady_offset(first, last) if first >= self._since else None
 
 
 _cluster_zone: Zone | None = None

@@ -41,3 +41,13 @@ def test_every_change_of_a_century_is_found():
 
 def test_the_last_second_is_known():
     assert get_zone("Europe/Berlin").span(LAST_SECOND).offset == 2 * 3600
+
+
+@given(name=st.sampled_from(NAMES), second=st.integers(0, 5_000_000_000), hours=st.integers(-60, 60))
+def test_local_times_around_a_change_convert_as_in_zoneinfo(name, second, hours):
+    second = max(min(get_zone(name).span(second).end, 5_000_000_000) + hours * 3600, 0)
+    zone = Zone(name, ZoneInfo(name))  # A new zone knows no span yet.
+    local = zone.to_local(second)
+    assert local == second + offset(name, second)
+    first_shown = datetime.fromtimestamp(second, ZoneInfo(name)).replace(fold=0)
+    assert zone.to_utc(local) == first_shown.timestamp()
