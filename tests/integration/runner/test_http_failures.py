@@ -186,3 +186,15 @@ async def test_a_timeout_of_the_name_server(monkeypatch: pytest.MonkeyPatch):
     outcome = await get("http://shop.test/", timeout="200ms")
     over.set()
     assert re.search(r"200ms.*name server.*shop.test", outcome.error)
+
+
+async def test_a_response_is_written_whole_in_small_pieces() -> None:
+    body = bytes(range(256)) * 400
+    pieces: list[bytes] = []
+    client = HttpJobClient()
+    async with raw_server(HEAD + b"Content-Length: %d\r\n\r\n%b" % (len(body), body), None) as server:
+        outcome = await client.run(
+            parse_http({"method": "GET", "url": f"http://{server.address}/"}), pieces.append, 1000
+        )
+        await client.close()
+    assert (outcome.state, b"".join(pieces), max(map(len, pieces))) == (ExecutionState.SUCCESS, body, 1000)
