@@ -21,6 +21,7 @@ from dkronpy.core.model.references import unknown_channel_message
 from dkronpy.core.options import executors
 from dkronpy.core.options.container_commands import command_warnings
 from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_marker_fields, restore_hidden_options
+from dkronpy.core.options.http import find_slow_pattern
 from dkronpy.core.options.later_options import (
     RELEASES_UP_TO_0_3,
     describe_newer_option,
@@ -122,8 +123,8 @@ def validate_job(
         for field, feature, releases in _newly_used_features(job, old, restoring=restoring):
             yield from _outdated_server_errors(field, feature, members(), releases)
         if not errors:
-            yield from newer_day_errors(_schedule_texts(job), members, job.hash)
-            yield from newer_day_errors(blackout_texts(job.blackouts), members)
+            yield from _newer_day_errors(_schedule_texts(job), members, job.hash)
+            yield from _newer_day_errors(blackout_texts(job.blackouts), members)
         if job.processors and not restoring:
             changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
             yield from check_processors({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
@@ -156,7 +157,7 @@ def _newly_used_features(job: Job, old: Job | None, *, restoring: bool) -> Itera
             yield f"executor_config.{option}", describe_newer_option(option), releases
 
 
-def newer_day_errors(
+def _newer_day_errors(
     schedules: Mapping[str, str], members: Callable[[], Iterable[Member]], hash: HashMethod = HashMethod.INDEPENDENT
 ) -> Iterator[tuple[str, str]]:
     """Yield an error for each valid schedule, given by field, that one of the servers can't read. As the leader, that
@@ -164,6 +165,12 @@ def newer_day_errors(
     for field, text in schedules.items():
         if uses_newer_days(text, hash):
             yield from _outdated_server_errors(field, "days such as 15W and L-2", members(), RELEASES_UP_TO_0_3)
+
+
+def check_newer_days(blackouts: Iterable[Blackout], members: Callable[[], Iterable[Member]], field: str) -> None:
+    """Raise SpecError if one of the servers can't read the valid blackouts in this field."""
+    if errors := [*_newer_day_errors(blackout_texts(blackouts, field), members)]:
+        raise SpecError(errors)
 
 
 def _outdated_server_errors(
@@ -192,6 +199,9 @@ def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bo
     if excused and (not job.executor or executors.find_executor(job.executor)):
         return []
     config = job.executor_config
+    is_old_pattern = old is not None and old.executor_config.get("expectBody") == config.get("expectBody")
+    if not is_old_pattern and (too_slow := find_slow_pattern(job.executor, config)):
+        return too_slow
     return [*executors.check_executor_config(job.executor, config), *find_limit_mistakes(job.executor, config)]
 
 
@@ -243,9 +253,9 @@ def _schedule_texts(job: Job) -> dict[str, str]:
     return {"schedule": job.schedule, **texts} if job.schedule else texts
 
 
-def blackout_texts(blackouts: Iterable[Blackout]) -> dict[str, str]:
+def blackout_texts(blackouts: Iterable[Blackout], field: str = "blackouts") -> dict[str, str]:
     """Return the schedules of recurring blackouts by field."""
-    return {f"blackouts.{index}.schedule": each.schedule for index, each in enumerate(blackouts) if each.schedule}
+    return {f"{field}.{index}.schedule": each.schedule for index, each in enumerate(blackouts) if each.schedule}
 
 
 _VALID_DEFAULTS: Final[dict[str, Any]] = {"schedule": "@manually", "timezone": "", "schedules": ()}

@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.options.options import (
+    FieldProblem,
     OptionReader,
     OptionType,
     PluginDescription,
@@ -143,8 +144,10 @@ def _compile_pattern(text: str) -> Pattern:
     fix = "write a regular expression as in Python or Go"
     if len(text) > _MAX_PATTERN_CHARS:
         raise ValueError(f"is longer than {_MAX_PATTERN_CHARS} characters: {fix} of at most that length")
+    if _has_many_wide_ranges(text):
+        with suppress(PatternError):
+            return compile_go_pattern(text)  # RE2 compiles these quickly.
     try:
-        _check_ranges(text)
         with warnings.catch_warnings(action="ignore"):  # `re` warns of syntax that a later Python may change.
             return re.compile(text)
     except (re.error, OverflowError, RecursionError) as error:
@@ -153,14 +156,24 @@ def _compile_pattern(text: str) -> Pattern:
         raise ValueError(f"is not a regular expression ({error}): {fix}") from None
 
 
-def _check_ranges(pattern: str) -> None:
-    """Raise `re.error` if the ranges of characters in a pattern would take too long to compile."""
+def find_slow_pattern(executor: str, config: Mapping[str, str]) -> list[FieldProblem]:
+    """Return a problem if a new job's `expectBody` would take too long to compile. A stored job has no such budget."""
+    text = config.get("expectBody", "") if executor == HTTP_DESCRIPTION.name else ""
+    if len(text) <= _MAX_PATTERN_CHARS and _has_many_wide_ranges(text):
+        try:
+            compile_go_pattern(text)
+        except PatternError:
+            fix = "write fewer of them, or a regular expression as in Go"
+            return [("executor_config.expectBody", f"has too many wide ranges of characters: {fix}")]
+    return []
+
+
+def _has_many_wide_ranges(pattern: str) -> bool:
     ends = (
         int(code, 16) if code else ord(char) if char else _LAST_LISTED_CHAR
         for code, char in _RANGE_END_PATTERN.findall(pattern)
     )
-    if sum(min(end, _LAST_LISTED_CHAR) for end in ends) > _MAX_WIDE_RANGES * _LAST_LISTED_CHAR:
-        raise re.error("it has too many wide ranges of characters")
+    return sum(min(end, _LAST_LISTED_CHAR) for end in ends) > _MAX_WIDE_RANGES * _LAST_LISTED_CHAR
 
 
 HTTP_DESCRIPTION: Final = PluginDescription(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from fnmatch import fnmatchcase
 from typing import Any
 
@@ -9,11 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.dependency import DependencyLoopError, topological_layers
 from dkronpy.core.model.job import parse_job
 from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.options.checks import PerformanceValue, parse_performance_data
-from dkronpy.core.options.executors import check_executor_config
+from dkronpy.core.options.http import parse_http
 from dkronpy.core.values.fields import SpecError
 from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.files.text import FormatError
@@ -48,8 +50,14 @@ def test_a_huge_field_has_one_error(fields: dict[str, Any], wrong: str) -> None:
     ids=["narrow", "wide", "wide, but RE2 takes them"],
 )
 def test_the_ranges_in_a_pattern_have_a_budget(pattern: str, valid: bool) -> None:
-    problems = check_executor_config("http", {"method": "GET", "url": "http://a/", "expectBody": pattern})
-    assert ["too many wide ranges" in message for _, message in problems] == ([] if valid else [True])
+    config = {"method": "GET", "url": "http://a/", "expectBody": pattern}
+    job = {"name": "a", "schedule": "@daily", "executor": "http", "executor_config": config}
+    with nullcontext() if valid else pytest.raises(SpecError, match="too many wide ranges"):
+        validate_job(job, now=0)
+    # A job that an earlier release has stored still runs, and its other options can be edited.
+    assert parse_http(config).body_pattern is not None
+    edited = validate_job(job | {"executor_config": config | {"method": "PUT"}}, now=0, old=parse_job(job))
+    assert edited.executor_config["method"] == "PUT"
 
 
 @given(st.text("ab", max_size=6), st.text("ab*", max_size=7))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import secrets
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Final
@@ -86,6 +85,8 @@ class ActiveSilences:
 _CanSee = Callable[[str], bool]
 MAX_TEAM_SILENCES: Final = 1000
 MAX_JOB_SILENCES: Final = 20
+MAX_TEAM_PATTERNS: Final = 2000
+"""Patterns with `*` are limited, because each one is tested for every job that fails or is shown."""
 LINK_VALID_DAYS: Final = 7
 """For at least how many days the link in a message works."""
 
@@ -103,15 +104,22 @@ class SilenceWriter(Writer):
         return {id: stored[id].value for id in ids if not is_over(stored[id].value, now)}
 
     async def create(
-        self, spec: SilenceSpec, *, by: str, sees: _CanSee = lambda _: True, sees_channel: _CanSee = lambda _: True
+        self,
+        spec: SilenceSpec,
+        *,
+        by: str,
+        sees: _CanSee = lambda _: True,
+        sees_channel: _CanSee = lambda _: True,
+        check: Callable[[], None] = lambda: None,
     ) -> tuple[str, Silence]:
         """Store a silence, and return it with its id. Jobs and channels that the author doesn't see look as if they
-        didn't exist. Raises SpecError, and JobError if there are too many."""
+        didn't exist. `check` may still refuse a valid silence. Raises SpecError, and JobError if there are too many."""
 
         def make(now: TimeNs) -> Silence:
             silence = spec.to_silence(now, by, self._mirror.outages)
             if errors := [*self._name_errors(silence, sees, sees_channel), *_time_errors(silence, now)]:
                 raise SpecError(errors)
+            check()
             return silence
 
         return await self._add(make, by)
@@ -153,7 +161,11 @@ class SilenceWriter(Writer):
             id = secrets.token_hex(4)
             of_job = silences_of(mirror, job) if job else {}
             replaced = [other for other, old in of_job.items() if old.taken and silence.taken]
-            if self._count_team_silences(silence) - len(replaced) >= MAX_TEAM_SILENCES:
+            of_team = self._find_team_silences(silence)
+            if (wildcards := _count_wildcards([silence])) and wildcards + _count_wildcards(of_team) > MAX_TEAM_PATTERNS:
+                problem = f"the silences would have more than {MAX_TEAM_PATTERNS} patterns with *"
+                raise JobError("", f"{problem}: end some, or use fewer patterns that cover more")
+            if len(of_team) - len(replaced) >= MAX_TEAM_SILENCES:
                 fix = "end some, or use patterns such as db-*"
                 raise JobError("", f"there are {MAX_TEAM_SILENCES} silences already: {fix}")
             if len(of_job) - len(replaced) >= MAX_JOB_SILENCES:
@@ -174,15 +186,16 @@ class SilenceWriter(Writer):
             if await self._commit(guards, operations, IdempotentRequest(job, id)) is not None:
                 return id, silence
 
-    def _count_team_silences(self, silence: Silence) -> int:
-        """Return the number of silences of this silence's team, which is the team of its first job or pattern."""
+    def _find_team_silences(self, silence: Silence) -> list[Silence]:
+        """Return the stored silences of this silence's team, which is the team of its first job or pattern."""
         teams = Teams(stored.value for stored in self._mirror.roles.values())
 
         def team_of(one: Silence) -> str:
             name = next(iter(one.jobs), "")
             return teams.team_of(name, get_job_definition(self._mirror, name))
 
-        return Counter(team_of(stored.value) for stored in self._mirror.table(SILENCES).values())[team_of(silence)]
+        team = team_of(silence)
+        return [stored.value for stored in self._mirror.table(SILENCES).values() if team_of(stored.value) == team]
 
     def _name_errors(self, silence: Silence, sees: _CanSee, sees_channel: _CanSee) -> Iterator[tuple[str, str]]:
         """Yield an error for each job and channel that doesn't exist."""
@@ -218,6 +231,10 @@ class SilenceWriter(Writer):
         if since > link.since:
             raise LinkExpiredError("", "This link is for an earlier failure. Use the one in the newest message.")
         return link
+
+
+def _count_wildcards(silences: Iterable[Silence]) -> int:
+    return sum("*" in name for silence in silences for name in (*silence.jobs, *silence.nodes, *silence.channels))
 
 
 def _time_errors(silence: Silence, now: TimeNs) -> Iterator[tuple[str, str]]:

@@ -156,6 +156,14 @@ async def test_the_number_of_silences_is_limited(api: TestClient, monkeypatch: p
     assert (await api.delete("/v1/jobs/job1")).status == 200
 
 
+async def test_patterns_have_a_budget(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(silences, "MAX_TEAM_PATTERNS", 2)
+    await silence(api, "1h", jobs=["db-*"], nodes=["eu-*"])
+    refused = await api.post("/v1/silences", json={"jobs": ["web-*"], "for": "1h"})
+    assert "more than 2 patterns" in await problem(refused, 400)
+    await silence(api, "1h", nodes=["n1"])
+
+
 # ---- Broken jobs, and taking their failures.
 
 
