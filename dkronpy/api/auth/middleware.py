@@ -100,6 +100,8 @@ class ApiMiddleware:
                     if request.method not in SAFE_METHODS:
                         for check in self._write_checks:
                             check(request)
+                    if (stored := self._mirror.jobs.get(request.match_info.get("job", ""))) is not None:
+                        await self._mirror.compiler.compile_pending([stored.value])
                     # A request with nothing to parse, such as a health check, never waits for the others.
                     has_input = request.body_exists or "?" in request.raw_path
                     response = await (self._pacer.run(handler(request)) if has_input else handler(request))

@@ -203,8 +203,8 @@ class ApiContext:
 
     @property
     def exclusions(self) -> Exclusions:
-        """The times that the calendars in this server's mirror exclude."""
-        return self.job_json.exclusions
+        """The times that the calendars exclude, as far as this server has compiled them."""
+        return self.services.mirror.compiler.exclusions
 
     @property
     def calendars(self) -> dict[str, Calendar]:
@@ -243,6 +243,12 @@ class ApiContext:
     def jobs(self, request: Request) -> list[Versioned[Job]]:
         """Return the jobs that the request's caller may see, sorted by name."""
         return self.job_json.jobs(self.visibility(request))
+
+    async def compiled_jobs(self, request: Request) -> list[Versioned[Job]]:
+        """Return the same as `jobs`, once their fires can be computed without holding up the event loop."""
+        jobs = self.jobs(request)
+        await self.services.mirror.compiler.compile_pending(stored.value for stored in jobs)
+        return jobs
 
     def job_body(self, request: Request, job: Versioned[Job]) -> bytes:
         """Return the JSON of a job as the request's caller may see it."""

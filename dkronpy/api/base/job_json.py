@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -12,7 +12,7 @@ from dkronpy.api.base.schemas import describe_job
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.options.hidden_options import mask_hidden_options
-from dkronpy.core.planner.timing.exclusions import Exclusions, early_fires
+from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import TimeNs
@@ -61,12 +61,13 @@ class JobJsonCache:
         """The expiry time and the JSON array of all visible jobs. Callers who see every job have the key None."""
         self.version = 0
         """Increases whenever the JSON of a job changes."""
-        self.exclusions = self._read_calendars()
+        self._exclusions = mirror.compiler.exclusions
         self._sources: Sequence[Callable[[], ExtraFields | None]] = ()
         self._extras: list[ExtraFields] = []
         self._extra_kinds: set[str] = set()
         self._extras_until = 0
         mirror.subscribe(self._on_change)
+        mirror.compiler.listeners.append(self._on_compiled)
 
     def extend(self, sources: Sequence[Callable[[], ExtraFields | None]]) -> None:
         """Register the functions with which features add fields to every job."""
@@ -125,7 +126,8 @@ class JobJsonCache:
 
     async def upcoming(self) -> list[tuple[int, str]]:
         """Return (next fire, job name) for each scheduled job, except shadows, whose fires start nothing."""
-        jobs = (stored for stored in self.jobs() if not stored.value.shadow)
+        jobs = [stored for stored in self.jobs() if not stored.value.shadow]
+        await self._mirror.compiler.compile_pending(stored.value for stored in jobs)
         return [(next, stored.value.name) async for stored in cooperatively(jobs) if (next := self.next_fire(stored))]
 
     def jobs(self, visibility: Visibility | None = None) -> list[Versioned[Job]]:
@@ -142,8 +144,9 @@ class JobJsonCache:
             text = self._search_texts[job.name] = _build_search_text(job)
         return text
 
-    async def array(self, jobs: Iterable[Versioned[Job]], visibility: Visibility | None = None) -> bytes:
+    async def array(self, jobs: Sequence[Versioned[Job]], visibility: Visibility | None = None) -> bytes:
         """Return a JSON array of the jobs. With a `visibility`, it only names other jobs that are visible."""
+        await self._mirror.compiler.compile_pending(stored.value for stored in jobs)
         bodies: list[bytes] = []
         async for stored in cooperatively(jobs):
             hidden: Set[str] = frozenset() if visibility is None else visibility.hidden_relatives(stored.value.name)
@@ -184,7 +187,7 @@ class JobJsonCache:
         """Compute the next fire if the known one has passed."""
         if now >= cached.until:
             if cached.schedule is not None:
-                cached.next = self.exclusions.next_fire(job, cached.schedule, now, early_fires(state))
+                cached.next = self._exclusions.next_fire(job, cached.schedule, now, early_fires(state))
             cached.until = NEVER if cached.next is None else cached.next
 
     def _on_change(self, changes: Sequence[RecordChange]) -> None:
@@ -202,9 +205,6 @@ class JobJsonCache:
                             self._drop_json(parent)
                     if change.old is None or change.new is None:
                         self._names = None
-                case "calendars":
-                    self.exclusions = self._read_calendars()
-                    self._cached_jobs.clear()
                 case "executors":  # their descriptions say which options are hidden
                     self._cached_jobs.clear()
                     self._search_texts.clear()
@@ -224,8 +224,12 @@ class JobJsonCache:
             self._lists.clear()
             self.version += 1
 
-    def _read_calendars(self) -> Exclusions:
-        return Exclusions({name: stored.value for name, stored in self._mirror.calendars.items()})
+    def _on_compiled(self) -> None:
+        if self._exclusions is not self._mirror.compiler.exclusions:
+            self._exclusions = self._mirror.compiler.exclusions
+            self._cached_jobs.clear()
+            self._lists.clear()
+            self.version += 1
 
     def _drop_json(self, name: str) -> None:
         cached = self._cached_jobs.get(name)

@@ -69,6 +69,7 @@ class PauseRoutes(ContextResource, tag="cluster"):
         """Return the jobs that would have run during a pause that has ended. This follows from their schedules, because
         a long pause leaves too many records to read, and the leader may not have written the last ones yet."""
         recorded = await self._read_skipped_fires(pause)
+        await self._mirror.compiler.compile_pending(stored.value for stored in visibility.jobs.values())
         exclusions = self._context.exclusions
         skipped: list[SkippedJobSchema] = []
         async for stored in cooperatively([*visibility.jobs.values()]):

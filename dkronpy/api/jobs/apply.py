@@ -148,6 +148,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             if not body.dry_run:
                 await asyncio.gather(*(self._write(request, plan, dependents[plan.job.name]) for plan in writes))
             problems |= {plan.action: plan.problem for plan in batch if plan.problem}
+            if exclusions is not None:
+                await self._mirror.compiler.compile([plan.job for plan in batch], exclusions)
             rows = [encode(self._describe(plan, exclusions, placements)) async for plan in cooperatively(batch)]
             await response.write(separator + b",".join(rows))
             separator = b","

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Annotated, Final
 
 import msgspec
@@ -16,7 +18,7 @@ from dkronpy.api.base.responses import FieldErrorSchema, HttpError, JsonResponse
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp
 from dkronpy.api.jobs.schedules import FireCount
-from dkronpy.api.jobs.validation import blackout_texts, newer_day_errors
+from dkronpy.api.jobs.validation import blackout_texts, check_newer_days
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import Calendar, calendar_document
 from dkronpy.core.model.unknown_fields import find_unknown_fields
@@ -33,6 +35,7 @@ _READ_ONLY_FIELDS: Final = frozenset(("name", "holiday_days", "events", "warning
 """The fields that only responses have. Clients may send them back."""
 _READER_THREAD: Final = DaemonThreadPool("the reading of calendars")
 """Large iCalendar files and public holidays take a while to read. More threads would slow down the scheduler."""
+_MAX_COMPILE_WAIT_SECONDS: Final = 10.0
 CalendarDocument = Annotated[JsonObject, named_schema("Calendar")]
 ChangedCalendarDocument = Annotated[JsonObject, named_schema("ChangedCalendar")]
 _CalendarBody = Annotated[JsonObject, InBody(schema_ref("CalendarDefinition"))]
@@ -110,10 +113,12 @@ class CalendarRoutes(ContextResource, tag="schedules"):
         200: The calendar, as changed.
         201: The new calendar."""
         calendar, review = await _READER_THREAD.run(self._validate_calendar, name, data)
-        if errors := [*newer_day_errors(blackout_texts(calendar.blackouts), self._cluster.members)]:
-            raise SpecError(errors)
+        check_newer_days(calendar.blackouts, self._cluster.members, "blackouts")
         status = 200 if name in self._context.calendars else 201
         await self._catalog.calendars.put(name, calendar, by=author_of(request))
+        if name in (pending := self._mirror.compiler.pending_calendars):
+            with suppress(TimeoutError):  # The calendar is stored, so it applies later in any case.
+                await asyncio.wait_for(pending.wait(), _MAX_COMPILE_WAIT_SECONDS)
         return respond(request, calendar_document(name, calendar) | msgspec.to_builtins(review), status=status)
 
     @route("DELETE /v1/calendars/{calendar}", Permission.EDIT_ALL, errors=[409, 503, 507])

@@ -170,6 +170,7 @@ class JobRoutes(ContextResource, tag="jobs"):
             return job
 
         written = await self._catalog.jobs.change(name, change, by=author_of(request), expect=expect, take=take)
+        await self._mirror.compiler.compile_pending([written.job.value])
         return self._respond(request, written, status=200, warnings=_collect_warnings(written, data, notes + amended))
 
     @_edit_route("DELETE /v1/jobs/{job}", errors=[409, 503, 507])
@@ -254,6 +255,7 @@ class JobRoutes(ContextResource, tag="jobs"):
             # The stored job may be hidden from the caller, or may have changed since it was validated.
             check=lambda current: current is old or raise_refusals(self._context.scope(request).refusals(current, job)),
         )
+        await self._mirror.compiler.compile_pending([job])
         warnings = _collect_warnings(written, data, notes + amended)
         return self._respond(request, written, status=201 if written.created else status, warnings=warnings)
 
@@ -298,6 +300,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         """Return the requested page of `jobs`, which are sorted by name."""
         if page.sort in ("id", "name"):
             return (jobs if page.order == "ASC" else jobs[::-1])[page.start : page.end]
+        await self._mirror.compiler.compile_pending(stored.value for stored in jobs)
         key = self._sort_key(page.sort)
         pairs = [(key(stored), stored) async for stored in cooperatively(jobs)]
         pairs.sort(key=itemgetter(0), reverse=page.order == "DESC")

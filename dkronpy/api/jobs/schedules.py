@@ -282,7 +282,7 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
         start -= start % MINUTE
         heatmap = HeatmapSchema(format_rfc3339(start), minutes, [0] * minutes, {})
         loads: list[JobLoadSchema] = []
-        async for stored in cooperatively(self._context.jobs(request)):
+        async for stored in cooperatively(await self._context.compiled_jobs(request)):
             job = stored.value
             if not job.shadow and (load := await self._add_fires(heatmap, job, start, start + minutes * MINUTE)):
                 loads.append(load)

@@ -104,6 +104,8 @@ class Leader:
         self._executors = ExecutorSync(resources, self.sessions.executors_by_node)
         self._mirror_reloads = resources.mirror.reload_count
         self._unsubscribe = resources.mirror.subscribe(self._apply_changes)
+        resources.mirror.compiler.listeners.append(self._on_compiled)
+        self._on_compiled()  # A calendar may have changed during the load.
         self._jump_detector = jumps
         self._last_decision_at = asyncio.get_running_loop().time()
         self._stopping = False
@@ -163,6 +165,7 @@ class Leader:
         finally:
             resources.metrics.leader_view = None
             self._unsubscribe()
+            resources.mirror.compiler.listeners.remove(self._on_compiled)
             self.sessions.close()
 
     # ---- steps
@@ -272,6 +275,10 @@ class Leader:
             self._wake.set()
         for task in self._tasks:
             task.on_store_change(changes)
+
+    def _on_compiled(self) -> None:
+        self._scheduler.exclusions = self._resources.mirror.compiler.exclusions
+        self._wake.set()
 
     # ---- waiting
 

@@ -17,7 +17,6 @@ from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import parse_execution_id
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
@@ -38,6 +37,7 @@ async def load_scheduler_state(resources: LeaderResources, epoch: int) -> Schedu
     if fires_suspended := bool(resources.suspension.reason):
         content = _without_fires(content)
     scheduler = SchedulerState(content, epoch=epoch, rng=resources.rng, now=now, load_incrementally=True)
+    scheduler.compiling = mirror.compiler.pending_jobs
     if fires_suspended:
         scheduler.suspended_jobs = {name for name, job in mirror.jobs.items() if not job.value.disabled}
     with mirror.subscribed(concurrent_changes.extend):
@@ -88,8 +88,6 @@ def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspe
             scheduler.env = {} if new is None else new.env
         case "groups":
             scheduler.queue.set_limit(unquote(name), None if new is None else new.max)
-        case "calendars" if new is not None:
-            scheduler.exclusions = Exclusions({**scheduler.exclusions.records, name: new})
         case "timezone" | "renames":
             return True
         case _:
@@ -162,7 +160,7 @@ def take_snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs)
         kills={key: kill.value.by for key, kill in mirror.kills.items()},
         edits=edits,
         cursor=Cursor(now) if mirror.cursor is None else mirror.cursor.value,
-        calendars={name: calendar.value for name, calendar in mirror.calendars.items()},
+        calendars=mirror.compiler.exclusions.records,
         pause=None if mirror.pause is None else mirror.pause.value,
         env={} if mirror.settings is None else mirror.settings.value.env,
         backfills={name: backfill.value for name, backfill in mirror.backfills.items()},

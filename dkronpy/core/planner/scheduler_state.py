@@ -42,7 +42,7 @@ SWEEP_THRESHOLD_NS = 30 * SECOND
 class SchedulerState(JobDefinitions):
     """The jobs, their states and the runs in flight. The leader sets `members`, `suspected`, `drained` and `spools`
     before each plan, and `pause`, `env`, `exclusions` and the queue's limits when they change. Everything else goes
-    through the `inbox`. Features set `observer` and `hold` once, between the loading and the first plan."""
+    through the `inbox`. It sets `compiling` before the loading, and features set `observer` and `hold` after it."""
 
     def __init__(
         self,

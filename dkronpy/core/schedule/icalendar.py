@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date, datetime
 from typing import Final
 
@@ -115,8 +115,10 @@ def combine_rules(rules: Sequence[str], start: int, timezone: Zone, *, has_dtsta
     return IcalSchedule(real_time, timezone, tuple(recurrences))
 
 
-def with_dates(rule: IcalSchedule, added: Iterable[IcalTime], removed: Sequence[IcalTime]) -> IcalSchedule:
+def with_dates(rule: IcalSchedule, added: Sequence[IcalTime], removed: Sequence[IcalTime]) -> IcalSchedule:
     """Return the rule with more dates, and without the removed ones. A removed day means all its times."""
+    if not added and not removed:
+        return rule
     return replace(
         rule,
         dates=tuple(sorted({moment.to_local(rule.zone) for moment in added})),
@@ -191,10 +193,14 @@ def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) ->
     days = None if day_parts is None else matching_year_days(day_parts)
     if day_parts is not None and days is None:
         raise ScheduleError(f"the schedule never runs: no day matches RRULE:{text[:80]}")
-    rule = Recurrence(frequency, interval, start, until, week_start, days, times, positions)
+    rule = _shared_recurrence(frequency, interval, start, until, week_start, days, times, positions)
     if count is None:
         return rule
     return replace(rule, until=start if rule.next(start) == NEVER_SECOND else min(rule.nth(count), until))
+
+
+_shared_recurrence: Final = functools.lru_cache(maxsize=4096)(Recurrence)
+"""A calendar is compiled for each time zone of its jobs, and its rules are the same in all of them."""
 
 
 def _split_parts(text: str) -> dict[str, str]:
@@ -311,6 +317,9 @@ _MAX_SEARCH_STEPS: Final = 300_000
 """A step takes about 0.2 µs. The slowest single rule fits."""
 _DAYS_UNTIL_2262: Final = LAST_SECOND // DAY_SECONDS
 _STEPS_PER_COUNTED_MATCH: Final = 18
+_STEPS_PER_RULE: Final = 1000
+_STEPS_PER_CHARACTER: Final = 15
+_MAX_QUICK_STEPS: Final = 5000
 
 
 def check_rule_budget(texts: Mapping[str, str], max_rules: int = MAX_RULES_PER_JOB, *, scale: int = 1) -> None:
@@ -319,14 +328,27 @@ def check_rule_budget(texts: Mapping[str, str], max_rules: int = MAX_RULES_PER_J
     rules = 0
     steps = 0
     for field, text in texts.items():
-        for rule in unfold(text).upper().split("RRULE")[1:]:
+        for rule in _split_rules(text):
             rules += 1
-            steps += _search_steps(re.sub(r"[\\\s]", "", rule))
+            steps += _search_steps(rule)
             if rules > max_rules * scale:
                 raise ScheduleError(f"there are more than {max_rules * scale} RRULEs in all: remove some", field)
             if steps > _MAX_SEARCH_STEPS * scale:
                 fix = "replace COUNT with UNTIL, or use fewer rules with a large INTERVAL of hours, minutes or seconds"
                 raise ScheduleError(f"the RRULEs together take too long to search: {fix}", field)
+
+
+def is_slow_to_compile(texts: Sequence[str]) -> bool:
+    """Return whether schedules or iCalendar files together may take more than about a millisecond to compile."""
+    steps = sum(map(len, texts)) * _STEPS_PER_CHARACTER
+    for text in texts:
+        if steps <= _MAX_QUICK_STEPS and "=" in text:
+            steps += sum(_STEPS_PER_RULE + _search_steps(rule) for rule in _split_rules(text))
+    return steps > _MAX_QUICK_STEPS
+
+
+def _split_rules(text: str) -> list[str]:
+    return [re.sub(r"[\\\s]", "", rule) for rule in unfold(text).upper().split("RRULE")[1:]]
 
 
 def _search_steps(rule: str) -> int:

@@ -21,18 +21,18 @@ NEVER_SECOND: Final = LAST_SECOND + 10 * DAY_SECONDS
 """The result of a search that finds nothing."""
 
 
-class _LastSearch:
+class _LastSearch(msgspec.Struct, gc=False):
     """Remembers a search, whose result also holds for all times up to it. Each fire asks all rules of its schedule and
     all recurring events of its calendars, and most of them have the same answer as before."""
 
-    def __init__(self) -> None:
-        self._known = NEVER_SECOND, NEVER_SECOND  # Threads share this, so it is one value.
+    known: tuple[int, int] = NEVER_SECOND, NEVER_SECOND
+    """The time that was asked for, and its match. Threads share this, so it is one value."""
 
     def next(self, time: int, search: Callable[[int], int]) -> int:
-        since, match = self._known
+        since, match = self.known
         if not since <= time <= match:
             match = search(time)
-            self._known = time, match
+            self.known = time, match
         return match
 
 

@@ -107,7 +107,7 @@ def fixed_spans(ranges: Iterable[tuple[TimeNs, TimeNs]]) -> FixedSpans:
     return FixedSpans(merge_ranges(ranges))
 
 
-class RecurringSpans(msgspec.Struct, frozen=True):
+class RecurringSpans(msgspec.Struct, frozen=True, gc=False):
     """Spans of ``duration`` from every fire of a schedule. ``by_clock`` means on the local clock, where a day can
     have 23 or 25 hours."""
 

@@ -17,7 +17,7 @@ from dkronpy.features.alerts.api.notifications import NotificationRoutes
 from dkronpy.features.alerts.api.recipients import RecipientRoutes
 from dkronpy.features.alerts.api.silences import SilenceCache, SilenceRoutes
 from dkronpy.features.alerts.api.untagged import UntaggedRoutes
-from dkronpy.features.alerts.kinds import ALERT_RECORD_KINDS, CHANNELS
+from dkronpy.features.alerts.kinds import ALERT_RECORD_KINDS, CHANNELS, SILENCES
 from dkronpy.features.alerts.messages.gathering import FactGatherer
 from dkronpy.features.alerts.messages.messenger import Messenger
 from dkronpy.features.alerts.messages.output_mail import OutputMailer
@@ -33,6 +33,7 @@ from dkronpy.features.alerts.watchdog.cluster_faults import cluster_checks
 from dkronpy.features.alerts.watchdog.health_poller import HealthPoller
 from dkronpy.features.alerts.watchdog.watchdog import Watchdog
 from dkronpy.features.feature import Feature, FeatureHost
+from dkronpy.storage.catalog.mirror import RecordChange
 
 
 class AlertsFeature(Feature):
@@ -47,6 +48,7 @@ class AlertsFeature(Feature):
         catalog.encrypted_writers.append(self.channels)
         self.silences = SilenceWriter(catalog.store, mirror, host.now, catalog.links)
         self.active_silences = SilenceCache(mirror, host.local_now)
+        mirror.subscribe(self._compile_quiet_times, SILENCES, CHANNELS)
         self.alarms = AlarmWriter(catalog.store, mirror, host.now)
         self.report_receivers: Callable[[Settings, Job], Iterable[str]] = lambda _settings, _job: ()
         """Returns the receivers of a job's per-execution reports, which use no channel. `ReportsFeature` sets this."""
@@ -66,6 +68,12 @@ class AlertsFeature(Feature):
         self.term_tasks = [partial(AlertTask, self._send_news)]
         self.checks = [*cluster_checks(host), *self._watchdog.checks()]
         self.tasks = [self._watchdog.run]
+
+    def _compile_quiet_times(self, changes: Sequence[RecordChange]) -> None:
+        for change in changes:
+            if change.new is not None:
+                times = change.new.windows if change.kind == SILENCES.name else change.new.channel.quiet
+                self._host.mirror.compiler.add_blackouts(times)
 
     async def _send_news(self, id: str, notification: Notification) -> DeliveryResult:
         """Send what the receiver of a notification doesn't know yet from the mails with jobs' output."""

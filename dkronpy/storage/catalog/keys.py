@@ -65,6 +65,8 @@ class Keys:
         outlives_job = replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT)
         not_backed_up = replace(LOCAL_LIFE_CYCLE, backup=OnBackup.OMITTED)
 
+        # The time zone comes first, because schedules are compiled for it while they are loaded.
+        self.zone = add(SingletonKind("timezone", ClusterZone, SHARED_LIFE_CYCLE))
         # Jobs are not PROTECTED as a kind. That depends on the job, because a job from a directory can be read again.
         blocks_deletion = replace(SHARED_LIFE_CYCLE, job=OnDelete.REFUSED, channel=OnDelete.REFUSED)
         job_life_cycle = replace(blocks_deletion, backup=OnBackup.RESTORED_LAST)
@@ -93,7 +95,6 @@ class Keys:
         self.cursor = add(SingletonKind("cursor", records.Cursor, replace(outlives_job, backup=OnBackup.RESTORED_LAST)))
         self.pause = add(SingletonKind("pause", records.Pause, SHARED_LIFE_CYCLE, correct_times=correct_pause))
         self.settings = add(SingletonKind("settings", records.ClusterSettings, CONFIG_LIFE_CYCLE))
-        self.zone = add(SingletonKind("timezone", ClusterZone, SHARED_LIFE_CYCLE))
         self.secret = add(NamedKind("secrets", SecretRecord, replace(CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY)))
 
         self.drain = add(QuotedKind("drains", records.Drain, LOCAL_LIFE_CYCLE))

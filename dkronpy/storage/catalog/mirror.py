@@ -25,6 +25,7 @@ from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.schedule.zones import set_default_zone
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import rollback
+from dkronpy.storage.catalog.compiler import ScheduleCompiler
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
 from dkronpy.storage.store import contract
@@ -137,6 +138,7 @@ class Mirror:
         """The renames that have not ended, by id."""
         self.links: dict[str, dict[str, Versioned[Link]]] = {}
         """Signed links, by job and id."""
+        self.compiler = ScheduleCompiler(lambda: (stored.value for stored in self.jobs.values()))
 
         self.revision = 0
         self.last_job_deletion: TimeNs = 0
@@ -329,6 +331,9 @@ class Mirror:
                 await asyncio.sleep(0)
         # The pages were read at different revisions. Only a watch from the first page's revision misses nothing.
         self.revision = first_revision or 0
+        # Only a healthy server leads. It may have to catch up on hours, so none of its calendars may be out of date.
+        await self.compiler.pending_calendars.wait()
+        await self.compiler.pending_jobs.wait()
         self.healthy = True
         self._wake_waiters()
         self.loaded.set()
@@ -394,6 +399,10 @@ class Mirror:
                 return self._set_executions(name, old, new)
             case "jobs":
                 self._index_job(name, before or _NO_JOB, record or _NO_JOB)
+                if record is not None:
+                    self.compiler.update_job(record)
+            case "calendars":
+                self.compiler.update_calendar(name, record)
             case "states" if record is not None and record.outage is not None and not record.outage.ended:
                 self.outages.add(name)
             case "states":

@@ -9,6 +9,7 @@ import pytest
 
 from dkronpy.core.model.calendar import Blackout, Calendar
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
+from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.features.alerts.watchdog import overdue_fires
 from dkronpy.features.alerts.watchdog.overdue_fires import OverdueFireDetector
 from dkronpy.storage.catalog.mirror import Versioned
@@ -34,6 +35,7 @@ class Follower:
         store = self._world.store
         held = {name: {id: Versioned(record, 1) for id, record in getattr(store, name).items()} for name in _TABLES}
         vars(self.mirror).update(held)
+        self.mirror.compiler = SimpleNamespace(exclusions=Exclusions(dict(store.calendars)))
         self.mirror.executions = dict.fromkeys(job for job, _ in store.runs)
         self.mirror.cursor = None if store.cursor is None else Versioned(store.cursor, 1)
         self.mirror.pause = None if store.pause is None else Versioned(store.pause, 1)
@@ -55,7 +57,7 @@ class Follower:
         return self.fires.overdue
 
 
-_TABLES = ("jobs", "states", "calendars")
+_TABLES = ("jobs", "states")
 
 
 def some_job(world: World, name: str) -> Job:

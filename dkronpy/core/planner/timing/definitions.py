@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -20,6 +20,7 @@ from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import FireTimeline, compile_schedule, next_fire
 from dkronpy.core.schedule import Schedule, ScheduleError
+from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -52,8 +53,10 @@ class JobDefinitions:
         self.timeline = FireTimeline()
         self.backlogs: dict[str, JobBacklog] = {}
         self.upcoming_edits: dict[str, deque[Edit]] = {}
-        """Edits that do not apply yet, by job, because the server that wrote them has a clock that is ahead, or
-        because a new job waits for its dependent jobs."""
+        """Edits that do not apply yet, by job: the server that wrote them has a clock that is ahead, a new job waits
+        for its dependent jobs, or the job is `compiling`."""
+        self.compiling: Container[str] = ()
+        """The jobs whose new schedules or calendars another thread is still compiling."""
 
     def state(self, name: str) -> JobState:
         return self.states.get(name, _EMPTY_STATE)
@@ -184,11 +187,15 @@ class JobDefinitions:
 
     def next_edit_time(self, name: str) -> TimeNs:
         """Return when the job's first upcoming edit begins. Parents are written before their dependent jobs, so a new
-        parent waits for those: a run that ended in between would start none of them, and leave no record of that."""
+        parent waits for those: a run that ended in between would start none of them, and leave no record of that. For
+        the same reason, a dependent job doesn't wait while it is `compiling`."""
         edits = self.upcoming_edits[name]
+        if self.state(name).adopting is not None:
+            return edits[0].since
+        if name in self.compiling and not (edits[-1].job is not None and edits[-1].job.parents):
+            return END_OF_SCHEDULES_NS
         is_incomplete = len(self.dependents.get(name, ())) < edits[0].dependents
-        waits = is_incomplete and len(edits) == 1 and self.state(name).adopting is None
-        return edits[0].since + (MAX_DEPENDENTS_WAIT_NS if waits else 0)
+        return edits[0].since + (MAX_DEPENDENTS_WAIT_NS if is_incomplete and len(edits) == 1 else 0)
 
     def begin_edits(self, now: TimeNs) -> None:
         """Move the edits that apply now, or that an earlier leader has begun to adopt, to the job's backlog."""

@@ -8,11 +8,11 @@ import struct
 import zlib
 from array import array
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate, islice, pairwise
 from math import inf
-from typing import Final
+from typing import Final, TypeVar
 
 from dkronpy.core.model.calendar import Blackout, Calendar, CalendarRecord
 from dkronpy.core.model.job import Job
@@ -29,6 +29,8 @@ from dkronpy.core.schedule.zones import Zone, default_zone, zone_or_default
 from dkronpy.core.values.units import DAY, TimeNs
 
 log = logging.getLogger(__name__)
+
+_Stored = TypeVar("_Stored")
 
 # ---- Fires that ran before they were due, because the leader's clock was ahead.
 #
@@ -92,6 +94,15 @@ class Exclusions:
         """The calendars that apply, or once applied, to every job."""
         calendars = ((name, each.calendar) for name, record in self.records.items() for each in record.revisions)
         return tuple(sorted({name for name, calendar in calendars if calendar is not None and calendar.all_jobs}))
+
+    def with_record(self, name: str, record: CalendarRecord | None) -> Exclusions:
+        """Return these calendars with one added or replaced, or removed if its record is None."""
+        others = {other: kept for other, kept in self.records.items() if other != name}
+        return Exclusions(others if record is None else {**others, name: record})
+
+    def calendar_names(self, job: Job) -> tuple[str, ...]:
+        """Return the calendars that the job names, and those that apply or once applied to every job."""
+        return (*job.calendars, *(name for name in self._global_calendars if name not in job.calendars))
 
     def find(self, job: Job, fire: TimeNs) -> Exclusion | None:
         """Return what excludes a fire of the job at this time, if anything."""
@@ -166,8 +177,8 @@ class Exclusions:
         """Yield everything that may exclude the job's fires at this time, as (calendar name, its spans, the end of its
         revision). The job's blackouts count as a calendar without a name."""
         if job.blackouts:
-            yield "", _cached_spans(Calendar(blackouts=job.blackouts), job.timezone, default_zone()), None
-        for name in (*job.calendars, *(name for name in self._global_calendars if name not in job.calendars)):
+            yield "", cached_blackout_spans(job.blackouts, job.timezone), None
+        for name in self.calendar_names(job):
             record = self.records.get(name)
             if record is None:
                 continue
@@ -177,7 +188,7 @@ class Exclusions:
                 if revision.since < time:
                     calendar = revision.calendar
                     if calendar is not None and (calendar.all_jobs or name in job.calendars):
-                        spans = _cached_spans(calendar, "" if calendar.timezone else job.timezone, default_zone())
+                        spans = cached_calendar_spans(calendar, job.timezone)
                     break
                 end = revision.since + 1  # The previous revision still applies at this one's time.
             yield name, spans, end
@@ -217,11 +228,27 @@ def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[Time
     return tuple(spans)
 
 
-@functools.lru_cache(maxsize=1024)
-def _cached_spans(calendar: Calendar, timezone: str, _default: Zone) -> tuple[TimeSpans, ...]:
-    """Return the calendar's spans, or none if this release can't read it. `_default` is only part of the cache key."""
+def cached_calendar_spans(calendar: Calendar, timezone: str) -> tuple[TimeSpans, ...]:
+    """Return the spans of a stored calendar, or none if this release can't read it. `timezone` is the job's."""
+    return _calendar_cache(calendar_spans, calendar, "" if calendar.timezone else timezone, default_zone())
+
+
+def cached_blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[TimeSpans, ...]:
+    """Return the spans of stored blackouts, or none if this release can't read them."""
+    return _blackout_cache(blackout_spans, blackouts, timezone, default_zone())
+
+
+def _read_stored(
+    read: Callable[[_Stored, str], tuple[TimeSpans, ...]], stored: _Stored, timezone: str, _default: Zone
+) -> tuple[TimeSpans, ...]:
+    """Return what `read` does, or no spans if it fails. `_default` is only part of the caches' keys."""
     try:
-        return calendar_spans(calendar, timezone)
+        return read(stored, timezone)
     except ScheduleError as error:
-        log.error("can't read a stored calendar, so it excludes nothing: %s", error)
+        log.error("can't read a stored calendar or blackout, so it excludes nothing: %s", error)
         return ()
+
+
+# The caches are separate, so that the blackouts of many jobs don't push out a calendar that is slow to compile.
+_calendar_cache: Final = functools.lru_cache(maxsize=1024)(_read_stored)
+_blackout_cache: Final = functools.lru_cache(maxsize=4096)(_read_stored)

@@ -161,7 +161,7 @@ class FactGatherer:
         becomes a message of its own, so all subjects get details."""
         members = self.members()
         silences = ActiveSilences(self.mirror.table(SILENCES), now)
-        exclusions = Exclusions({name: stored.value for name, stored in self.mirror.calendars.items()})
+        exclusions = self.mirror.compiler.exclusions
         current = (
             current_facts(one, self.mirror, members, silences, self.closed_ports) for one in notification.subjects
         )

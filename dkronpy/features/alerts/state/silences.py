@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Iterable, Mapping, Sequence
 
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.names import matches_any_pattern
-from dkronpy.core.planner.timing.exclusions import blackout_spans
-from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.spans import TimeSpans
-from dkronpy.core.schedule.zones import Zone, default_zone
+from dkronpy.core.planner.timing.exclusions import cached_blackout_spans
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.silence import Silence
 
@@ -44,12 +40,13 @@ class SilenceIndex:
         for id, silence in sorted(silences.items(), key=lambda item: not item[1].taken):
             self._by_job.setdefault(silence.job, {})[id] = silence
         self._general = self._by_job.pop("", {})
-        self._patterns = tuple({pattern for silence in self._general.values() for pattern in silence.jobs or "*"})
+        self._names = {name for silence in self._general.values() for name in silence.jobs or "*"}
+        self._patterns = [name for name in self._names if "*" in name]
 
     def candidates(self, name: str) -> dict[str, Silence]:
         """Return the silences by id: acknowledgements, then the job's other silences, then the general silences."""
         own = self._by_job.get(name, {})
-        return own | self._general if self._general and matches_any_pattern(name, self._patterns) else own
+        return own | self._general if name in self._names or matches_any_pattern(name, self._patterns) else own
 
 
 def find_active_silence(
@@ -62,20 +59,11 @@ def find_active_silence(
 
 def quiet_until(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs:
     """Return when the current quiet time ends; 0 if there is none now."""
-    ends = (span.covered_until(now) for span in _spans(times, default_zone()))
+    ends = (span.covered_until(now) for span in cached_blackout_spans(times, ""))
     return max((end for end in ends if end is not None), default=0)
 
 
 def next_quiet(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs | None:
     """Return when the next quiet time begins; None if none does."""
-    starts = (span.next_change(now) for span in _spans(times, default_zone()))
+    starts = (span.next_change(now) for span in cached_blackout_spans(times, ""))
     return min((start for start in starts if start is not None), default=None)
-
-
-@functools.lru_cache(maxsize=1024)
-def _spans(times: tuple[Blackout, ...], _default: Zone) -> tuple[TimeSpans, ...]:
-    """Return the periods of the quiet times. The default zone is only an argument to make it part of the cache key."""
-    try:
-        return blackout_spans(times, "")
-    except ScheduleError:  # checked when it was written, perhaps by a newer version
-        return ()

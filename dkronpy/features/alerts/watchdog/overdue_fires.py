@@ -16,7 +16,7 @@ from typing import Final
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.planner.timing.backlog import is_decided
-from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire, early_fires
+from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.storage.catalog.chains import get_job_definition
@@ -41,7 +41,6 @@ class OverdueFireDetector:
         self._now = now
         self.overdue: dict[str, TimeNs] = {}
         """The time of an overdue fire, by job."""
-        self._exclusions = Exclusions()
         self.restart()
 
     def restart(self) -> None:
@@ -66,7 +65,6 @@ class OverdueFireDetector:
                 self._after = max(self._after, self._pass_start - MAX_DECISION_DELAY_NS)
                 self._pass_start = now
                 self._jobs = iter([*self._mirror.jobs])
-                self._exclusions = Exclusions({name: record.value for name, record in self._mirror.calendars.items()})
                 return
             job = get_job_definition(self._mirror, name)
             fire = None if job is None or job.shadow else self._first_due_fire(job, now - MAX_DECISION_DELAY_NS)
@@ -105,7 +103,7 @@ class OverdueFireDetector:
             or job.name in mirror.executions
             or contains_fire(early_fires(state), fire)
             or (mirror.pause is not None and mirror.pause.value.covers(fire))
-            or self._exclusions.find(job, fire) is not None
+            or mirror.compiler.exclusions.find(job, fire) is not None
         )
         return True if known else None
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Annotated, Final, NamedTuple
@@ -30,6 +31,7 @@ from dkronpy.storage.catalog.job_names import is_of_deleted_job, resolve_job_nam
 from dkronpy.storage.catalog.mirror import RecordChange
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.util.periodic import run_periodically
+from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 
@@ -156,6 +158,8 @@ EVENT_NAMES: Final = (*(name for name in dict.fromkeys(EVENT_BY_KIND.values()) i
 _JOB_EVENTS: Final = frozenset({"job", "execution", "trigger", "backfill"})
 _DEFAULT_EVENTS: Final = frozenset(EVENT_NAMES).difference(_OPT_IN_EVENTS)
 _OVERVIEW_INTERVAL_SECONDS: Final = 1.0
+_MAX_ENCODING_SECONDS: Final = 0.1
+"""After this much processor time, the other jobs in a batch of changes are sent in slices, so that runs can start."""
 
 
 def _join_repeated(request: Request, name: str) -> str:
@@ -190,6 +194,9 @@ class EventRoutes(ContextResource, tag="cluster"):
         self._overview = overview
         self._readers: dict[SseStream, EventSubscription] = {}
         self._overview_task: asyncio.Task[None] | None = None
+        self._delayed: dict[str, list[RecordChange]] = {}
+        """The changes that wait to be sent, by job. The events about one job keep their order."""
+        self._delayed_task: asyncio.Task[None] | None = None
         self._mirror.subscribe(self._on_change)
 
     @route("GET /v1/events", Permission.VIEW, errors=[503], allow_head=False)
@@ -265,23 +272,44 @@ class EventRoutes(ContextResource, tag="cluster"):
             return
         # A job's JSON names the broken ancestors that block it, so a change can concern the job's descendants.
         below = dict.fromkeys(job for change in changes for job in find_affected_descendants(self._mirror, change))
+        compiling = self._mirror.compiler.pending_jobs
+        until = time.thread_time() + _MAX_ENCODING_SECONDS
         for change in (*changes, *(RecordChange("states", job, "", None, None) for job in below)):
-            name = EVENT_BY_KIND.get(change.kind)
-            if name is None:
+            if (name := EVENT_BY_KIND.get(change.kind)) is None:
                 continue
-            encoded: dict[EventVariant, bytes | None] = {}
-            for visibility, streams in self._find_subscribers(name, change.name if name in _JOB_EVENTS else "").items():
-                variant = self._json.variant_for(change, visibility)
-                if variant is None:
-                    continue
-                if variant not in encoded:
-                    body = self._json.body(change, variant)
-                    encoded[variant] = None if body is None else encode_event(name, body, str(self._mirror.revision))
-                if (event := encoded[variant]) is not None:
-                    for stream in streams:
-                        stream.put(event)
+            # A job's JSON has its next fire, which can be slow to find.
+            is_slow = name == "job" and (change.name in compiling or time.thread_time() > until)
+            if is_slow or (name in _JOB_EVENTS and change.name in self._delayed):
+                self._delayed.setdefault(change.name, []).append(change)
+            else:
+                self._send(change)
+        if self._delayed and (self._delayed_task is None or self._delayed_task.done()):
+            self._delayed_task = asyncio.create_task(self._send_delayed())
+            self._delayed_task.add_done_callback(_log_failure)
+
+    async def _send_delayed(self) -> None:
+        while self._delayed:
+            async for job in cooperatively([*self._delayed]):
+                if (stored := self._mirror.jobs.get(job)) is not None:
+                    await self._mirror.compiler.compile_pending([stored.value])
+                for change in self._delayed.pop(job):
+                    self._send(change)
+
+    def _send(self, change: RecordChange) -> None:
+        name = EVENT_BY_KIND[change.kind]
+        encoded: dict[EventVariant, bytes | None] = {}
+        for visibility, streams in self._find_subscribers(name, change.name if name in _JOB_EVENTS else "").items():
+            variant = self._json.variant_for(change, visibility)
+            if variant is None:
+                continue
+            if variant not in encoded:
+                body = self._json.body(change, variant)
+                encoded[variant] = None if body is None else encode_event(name, body, str(self._mirror.revision))
+            if (event := encoded[variant]) is not None:
+                for stream in streams:
+                    stream.put(event)
 
 
 def _log_failure(sending: asyncio.Task[None]) -> None:
     if not sending.cancelled() and (error := sending.exception()) is not None:
-        log.error("sending the overview has failed", exc_info=error)
+        log.error("sending events has failed", exc_info=error)

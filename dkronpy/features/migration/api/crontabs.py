@@ -88,12 +88,14 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         uses = Counter(line.job.get("name") for line in lines)
         secrets = self._context.usable_secrets(request)
         rows = [
-            self._describe(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
+            await self._describe(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
             async for line in cooperatively(lines)
         ]
         return CrontabPreviewSchema(system, cron.value, question or None, rows)
 
-    def _describe(self, line: PastedLine, visibility: Visibility, secrets: Set[str], shared: bool) -> CrontabLineSchema:
+    async def _describe(
+        self, line: PastedLine, visibility: Visibility, secrets: Set[str], shared: bool
+    ) -> CrontabLineSchema:
         """Validate a line's job. The caller may use the `secrets`. `shared` says that another line has its name."""
         row = CrontabLineSchema(line.number, line.text, line.job or None, "", [], line.existing or None, line.notes, [])
         if line.problem:
@@ -106,6 +108,7 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         errors = [*self._context.scope_of(visibility).refusals(None, job)]
         if shared or job.name in visibility.jobs:
             errors.append(("name", f"is that of {'another line' if shared else 'an existing job'}: choose another one"))
+        await self._mirror.compiler.compile([job])
         mistakes = [f"{field.rpartition('.')[2]}: {text}" for field, text in find_warnings(job)]
         return msgspec.structs.replace(
             row,

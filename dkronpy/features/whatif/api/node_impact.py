@@ -57,7 +57,7 @@ class NodeImpactRoutes(ContextResource, tag="cluster"):
         200: The jobs. They are the same whether the node is in service or not."""
         fleet = self._fleet_without(member)
         lacking = defaultdict[Effect, list[tuple[int, str, Job]]](list)
-        async for stored in cooperatively(self._context.jobs(request)):
+        async for stored in cooperatively(await self._context.compiled_jobs(request)):
             job = stored.value
             if not (job.disabled or job.shadow):
                 for shortage in fleet.shortages(job, job):

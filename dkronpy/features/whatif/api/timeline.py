@@ -20,7 +20,7 @@ from dkronpy.api.base.schemas import seconds_or_null, time_or_null
 from dkronpy.api.jobs.folders import JobFilters
 from dkronpy.api.jobs.placement import candidates_of
 from dkronpy.api.jobs.schedules import describe_schedule
-from dkronpy.api.jobs.validation import validate_timing
+from dkronpy.api.jobs.validation import find_budget_errors, validate_timing
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution
@@ -110,7 +110,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
 
         Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out.
         Nodes are expected to stay as they are now. A response covers up to 50,000 executions, and 10,000 per row."""
-        snapshot = self._take_snapshot(request)
+        snapshot = await self._take_snapshot(request)
         run_sliced = self._row_slicer.run
         axis = _resolve_axis(period, snapshot.now)
         query = read_page()
@@ -144,7 +144,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         """Where jobs will overlap if they take their usual time.
 
         The filters select jobs of which one must take part. Only jobs that the caller may see are considered."""
-        snapshot = self._take_snapshot(request)
+        snapshot = await self._take_snapshot(request)
         axis = _resolve_axis(period, snapshot.now)
         jobs = await self._select_jobs(request, snapshot, kind(), filters())
         return await self._find_overlaps(snapshot, jobs, axis)
@@ -157,7 +157,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
 
         body: Either `fire` and `to`, or `schedule`.
         200: The job with the new schedule."""
-        before = self._take_snapshot(request)
+        before = await self._take_snapshot(request)
         axis = _resolve_axis(period, before.now)
         if (old := before.jobs.get(body.job)) is None:
             raise no_job(body.job)
@@ -175,9 +175,11 @@ class TimelineRoutes(ContextResource, tag="schedules"):
             after=await self._find_overlaps(after, track.jobs, axis),
         )
 
-    def _take_snapshot(self, request: Request) -> TimelineBuilder:
+    async def _take_snapshot(self, request: Request) -> TimelineBuilder:
+        jobs = {name: stored.value for name, stored in self._visibility_of(request).jobs.items()}
+        await self._mirror.compiler.compile_pending(jobs.values())
         return TimelineBuilder(
-            jobs={name: stored.value for name, stored in self._visibility_of(request).jobs.items()},
+            jobs=jobs,
             state=lambda name: state_of(self._mirror, name),
             exclusions=self._context.exclusions,
             candidates=candidates_of(self._services),
@@ -250,7 +252,7 @@ def _apply_rescheduling(job: Job, change: _Rescheduling) -> Job:
         if change.fire is not None or change.to is not None:
             raise invalid("schedule", "can't be combined with fire and to: send one or the other")
         job = replace(job, schedule=change.schedule)
-        if errors := validate_timing(job)[1]:
+        if errors := find_budget_errors(job) or validate_timing(job)[1]:
             raise SpecError(errors)
         return job
     if change.fire is None or change.to is None:

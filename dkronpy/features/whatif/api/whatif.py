@@ -202,6 +202,8 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         start, end = _resolve_period(spec, self._now())
         fleet = NodeAvailability(members, self._mirror.drains, _resolve_absences(spec, members, start, end))
         before, after = await self._build_scenarios(request, spec)
+        await self._mirror.compiler.compile_pending(before.jobs.values())
+        await self._mirror.compiler.compile(after.jobs.values(), after.exclusions)
         forecast = ScenarioComparison(before, after, fleet, start, end)
         changed = await self._slicer.run(forecast.compare_jobs(_make_time_limit(request, CHANGED_JOBS_SECONDS)))
         affected = await self._slicer.run(forecast.find_affected_dependents(changed))

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.nodes.member import Member
-from tests.integration.api.conftest import SECOND, create, problem
+from dkronpy.core.values.times import parse_rfc3339
+from tests.integration.api.conftest import SECOND, create, events, problem
 from tests.support.agents.api_node import ApiNode
+from tests.support.slow_schedules import SLOW_SCHEDULE, compiling_held, slow_icalendar
+from tests.support.waiting import eventually
 
 JOB = {"name": "a", "schedule": "@daily", "executor": "shell", "executor_config": {"command": "true"}}
 
@@ -129,6 +133,10 @@ async def test_newer_days_wait_for_the_upgrade_of_all_servers(api: TestClient, n
     assert "upgrade old" in await problem(await api.post("/v1/jobs", json=job), 400, "schedules.0.schedule")
     await problem(await api.post("/v1/jobs", json=JOB | blackouts), 400, "blackouts.0.schedule")
     await problem(await api.put("/v1/calendars/c", json=blackouts), 400, "blackouts.0.schedule")
+    times = blackouts["blackouts"]
+    await problem(await api.post("/v1/silences", json={"jobs": ["*"], "windows": times}), 400, "windows.0.schedule")
+    channel = {"webhook": "http://127.0.0.1:1/", "quiet": times}
+    await problem(await api.put("/v1/channels/c", json=channel), 400, "quiet.0.schedule")
     assert (await api.post("/v1/jobs", json={**JOB, "schedule": "0 9 L * WED"})).status == 201
     node.cluster.others = []
     assert (await api.post("/v1/jobs", json=job | blackouts)).status == 201
@@ -141,7 +149,36 @@ async def test_previews_refuse_rules_that_never_fire_or_are_too_many(api: TestCl
     for count, reason in ((30, "never runs"), (51, "more than 50 RRULEs")):
         response = await api.post("/v1/schedule/preview", json={"schedule": rules(count)})
         assert reason in await problem(response, 400, "schedule")
+    await create(api, "moved")
+    response = await api.post("/v1/timeline/preview", json={"job": "moved", "schedule": rules(51)})
+    assert "more than 50 RRULEs" in await problem(response, 400, "schedule")
     response = await api.post("/v1/calendar/preview", json={"blackouts": [{"schedule": rules(51), "duration": "1h"}]})
     assert "more than 50 RRULEs" in await problem(response, 400, "blackouts.0.schedule")
     response = await api.post("/v1/calendar/preview", json={"icalendar": "\n" * 500_001})
     assert "lines" in await problem(response, 400, "icalendar")
+
+
+async def test_events_about_a_slow_job_wait_for_its_next_fire(api: TestClient, node: ApiNode) -> None:
+    async with api.get("/v1/events?only=job") as stream:
+        received = events(stream)
+        await anext(received)
+        with compiling_held():
+            creating = asyncio.create_task(create(api, "slow", schedule=SLOW_SCHEDULE))
+            await eventually(lambda: "slow" in node.mirror.jobs)
+            await create(api, "quick")
+            assert (await anext(received))[1]["name"] == "quick"
+            assert not creating.done()
+        created = await creating
+        while (event := (await anext(received))[1])["name"] != "slow":
+            pass
+    assert (event["change"], event["job"]["next"]) == ("created", created["next"])
+    assert created["next"].startswith("2026")
+
+
+async def test_the_next_fire_follows_a_large_calendar_once_that_is_written(api: TestClient) -> None:
+    assert (await api.put("/v1/calendars/closed", json={})).status == 201
+    before = await create(api, schedule="0 12 * * *", timezone="Asia/Baku", calendars=["closed"])
+    calendar = {"icalendar": slow_icalendar(before["next"][:10].replace("-", ""))}
+    assert (await api.put("/v1/calendars/closed", json=calendar)).status == 200
+    after = await (await api.get("/v1/jobs/job1")).json()
+    assert parse_rfc3339(after["next"]) - parse_rfc3339(before["next"]) == 86_400 * SECOND

@@ -1,0 +1,142 @@
+"""Compiles slow schedules and calendars in a thread, so that they don't hold up the event loop that starts runs.
+
+Every server does this for all records that reach its mirror, so a new leader finds them compiled. The leader adopts the
+edit of a job only once it is compiled, and a calendar only applies once it is compiled for all of its jobs."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections import Counter, deque
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
+from typing import Final
+
+from dkronpy.core.model.calendar import Blackout, CalendarRecord
+from dkronpy.core.model.job import Job
+from dkronpy.core.planner.timing import slow_parts
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.slow_parts import SlowParts
+from dkronpy.util.threads import DaemonThreadPool
+from dkronpy.util.time_slices import cooperatively
+
+log = logging.getLogger(__name__)
+
+_THREAD: Final = DaemonThreadPool("the compiling of schedules")
+"""More threads would take more of the interpreter's time from the event loop."""
+_MAX_REMEMBERED_PARTS: Final = 100_000
+
+
+class ScheduleCompiler:
+    """Follows the jobs and calendars of a mirror. `jobs` returns all of its jobs."""
+
+    def __init__(self, jobs: Callable[[], Iterable[Job]]) -> None:
+        self._jobs = jobs
+        self._compiled = set[int]()
+        """The hashes of the parts that have been compiled. The parts themselves could take much memory."""
+        self._stored = Exclusions()
+        """The calendars of the mirror, including those that are not compiled yet."""
+        self.exclusions = Exclusions()
+        """The calendars that apply: each in its newest version that is compiled."""
+        # With two queues, jobs don't wait for a calendar that has to be compiled for hundreds of time zones.
+        self.pending_jobs = CompileQueue(self._compile)
+        self.pending_calendars = CompileQueue(self._compile)
+        self.listeners: list[Callable[[], None]] = []
+        """These are called whenever a job has left its queue, or the `exclusions` have changed."""
+
+    def update_job(self, job: Job) -> None:
+        now = time.time_ns()
+        parts = slow_parts.slow_parts_of_job(job, self._stored, now)
+        if self.pending_calendars:
+            parts |= slow_parts.slow_parts_of_job(job, self.exclusions, now)
+        if self._is_pending(parts):
+            self.pending_jobs.add(job.name, parts, self._notify)
+
+    def update_calendar(self, name: str, record: CalendarRecord | None) -> None:
+        self._stored = self._stored.with_record(name, record)
+        parts: SlowParts = {}
+        if record is not None and (calendar := record.calendar) is not None:
+            zones = (job.timezone for job in self._jobs() if calendar.all_jobs or name in job.calendars)
+            parts = slow_parts.slow_parts_of_calendar(calendar, zones, time.time_ns())
+        if self._is_pending(parts) or name in self.pending_calendars:
+            self.pending_calendars.add(name, parts, partial(self._apply_calendar, name, record))
+        else:
+            self._apply_calendar(name, record)
+
+    def add_blackouts(self, blackouts: tuple[Blackout, ...]) -> None:
+        """Compile blackouts that belong to no job. They apply without waiting for that."""
+        if self._is_pending(parts := slow_parts.slow_parts_of_blackouts(blackouts, "")):
+            self.pending_calendars.add("", parts, lambda: None)
+
+    async def compile(self, jobs: Iterable[Job], exclusions: Exclusions | None = None) -> None:
+        """Compile any jobs with these calendars, or with those that apply. This takes turns with the queues."""
+        async for job in cooperatively(jobs):
+            await self._compile(slow_parts.slow_parts_of_job(job, exclusions or self.exclusions, time.time_ns()))
+
+    async def compile_pending(self, jobs: Iterable[Job]) -> None:
+        """Compile those of the mirror's jobs that still wait in the queue. Call this before computing their fires."""
+        if self.pending_jobs:
+            await self.compile([job for job in jobs if job.name in self.pending_jobs])
+
+    def _apply_calendar(self, name: str, record: CalendarRecord | None) -> None:
+        self.exclusions = self.exclusions.with_record(name, record)
+        self._notify()
+
+    def _notify(self) -> None:
+        for listener in self.listeners:
+            listener()
+
+    def _is_pending(self, parts: SlowParts) -> bool:
+        return not self._compiled.issuperset(map(hash, parts))
+
+    async def _compile(self, parts: SlowParts) -> None:
+        for key, work in parts.items():
+            if hash(key) not in self._compiled:
+                await _THREAD.run(work)
+                if len(self._compiled) >= _MAX_REMEMBERED_PARTS:
+                    self._compiled.clear()
+                self._compiled.add(hash(key))
+
+
+class CompileQueue:
+    """Compiles the versions of records in the order of their arrival. It contains the names of those that wait."""
+
+    def __init__(self, compile_parts: Callable[[SlowParts], Awaitable[None]]) -> None:
+        self._compile = compile_parts
+        self._entries: deque[tuple[str, SlowParts, Callable[[], None]]] = deque()
+        self._names = Counter[str]()
+        self._worker: asyncio.Task[None] | None = None
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._names
+
+    def __bool__(self) -> bool:
+        return bool(self._names)
+
+    def add(self, name: str, parts: SlowParts, when_done: Callable[[], None]) -> None:
+        self._entries.append((name, parts, when_done))
+        self._names[name] += 1
+        if self._worker is None or self._worker.done():
+            self._worker = asyncio.create_task(self._work())
+
+    async def wait(self) -> None:
+        """Wait until everything that is in the queue now has been compiled."""
+        if self:
+            done = asyncio.Event()
+            self.add("", {}, done.set)
+            await done.wait()
+
+    async def _work(self) -> None:
+        async for name, parts, when_done in cooperatively(iter(self._pop, None)):
+            try:
+                await self._compile(parts)
+            except Exception:
+                log.exception("can't compile %r in a thread, so it may delay runs", name)
+            self._names[name] -= 1
+            if not self._names[name]:
+                del self._names[name]
+            when_done()
+
+    def _pop(self) -> tuple[str, SlowParts, Callable[[], None]] | None:
+        return self._entries.popleft() if self._entries else None
