@@ -1,9 +1,13 @@
 """Measures how late a job that fires each second starts while users send the slowest inputs that we know.
 
-    python bench/slow_input_bench.py [--seconds 3] [--senders 4] [WORD ...]
+    python bench/slow_input_bench.py [--seconds 3] [--senders 4] [--cluster] [WORD ...]
 
-One server gets each kind of input from several connections, over and over. An idle server comes first, for comparison.
-With words, only the kinds whose names contain one of them are sent. The exit code is 1 if a run was over 1 s late.
+One server gets each kind of input from several connections, over and over, while a dashboard's stream of events is
+open. An idle server comes first, for comparison. With words, only the kinds whose names contain one of them are sent.
+The exit code is 1 if a run was over 1 s late.
+
+With --cluster, a follower among three servers gets the inputs, so the leader has not seen them before they are stored.
+The leader is stopped before the inputs and after them, to show what they add to the time that an election takes.
 """
 
 from __future__ import annotations
@@ -13,20 +17,29 @@ import http.client
 import json
 import math
 import sys
+import threading
 import time
+import zoneinfo
+from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
-from itertools import count, cycle
+from contextlib import closing, suppress
+from itertools import count, cycle, product
 from typing import Any, NamedTuple
 
 from agent import Agent, agent
+from cluster import prepared
 from fires_bench import seconds_of
+
+from tests.support.agents.cluster import Cluster, ClusterNode
 
 MAX_LATE_SECONDS = 1.0
 ANSWER_TIMEOUT_SECONDS = 60
 NUMBER = "@NUMBER@"
 """Each request has another number in this place, so that no cache helps."""
+
+
+Server = Agent | ClusterNode
 
 
 class Request(NamedTuple):
@@ -106,7 +119,12 @@ def job_inputs() -> Iterator[tuple[str, list[Request]]]:
     yield "misspelt fields", [dry_run([job() | dict.fromkeys(keys)]), dry_run([job() | {"a." * 400_000: 1}])]
     durations = [options("shell", timeout=text) for text in ("11s" * 50 + "!", "0" * 900_000 + "!")]
     yield "durations and sizes", [*durations, options("shell", mem_limit="1" + " " * 900_000 + "!")]
-    commands = (f"echo '{NUMBER}{'a' * 99_000}';", f"echo {NUMBER};" + '"a"' * 22_000, "curl " * 19_000)
+    commands = (
+        f"echo '{NUMBER}{'a' * 99_000}';",
+        f"echo {NUMBER};" + '"a"' * 22_000,
+        "curl " * 19_000,
+        NUMBER + ";" * 99_000,
+    )
     yield "commands", [options("shell", command=command) for command in commands]
     variables = ("A=" + "$a" * 49_000, "A=1" + " a=b" * 24_000, "{{" * 49_000)
     yield "environments", [options("shell", command="true", env=env) for env in variables]
@@ -141,16 +159,33 @@ def run_inputs(port: int) -> Iterator[tuple[str, list[Request]]]:
     secret = send("PUT /secrets/slow", {"value": "a" * 20_000})
     printer = r"head -c 1000000 /dev/zero | tr '\0' a"
     yield "masking of secrets", [secret, run(command=printer, shell="true", env="A={{secret: slow}}")]
+    lines = ("".join(letters) for size in range(4, 11) for letters in product("ab", repeat=size))
+    secret = send("PUT /secrets/lines", {"value": "\n".join(lines)[:20_000]})
+    printer = r"yes abbabaab | tr -d '\n' | head -c 200000"
+    yield "secrets with many lines", [secret, run(command=printer, shell="true", env="A={{secret: lines}}")]
     checks = run(command=f"echo 'OK|' {'a ' * 4000}", shell="true", exit_codes="nagios")
     failure = run(command=f"echo {'connect to ' * 700}; exit 1", shell="true")
     silence = send("POST /silences", {"jobs": [f"{'*a' * 490}{NUMBER}{n}" for n in range(100)], "for": "1h"})
     yield "scans of output, and globs", [checks, failure, silence]
-    # The jobs stay, so this kind comes last.
+
+
+def stored_inputs() -> Iterator[tuple[str, list[Request]]]:
+    """These jobs and calendars stay, so they come last."""
+    zones = sorted(zone for zone in zoneinfo.available_timezones() if zone.startswith(("Europe/", "Asia/")))[:100]
+    weeks = (f"RRULE:FREQ=YEARLY;INTERVAL={number % 200 + 1};BYWEEKNO={number % 50 + 1}" for number in range(500))
+    calendar = {"icalendar": "".join(event("DTSTART:19700101", rule) for rule in weeks), "description": NUMBER}
+    spread = {"schedule": "H/10 * * * * *", "calendars": ["zones"], "shadow": True}
+    jobs = [job(f"zone-{number}", timezone=zone, **spread) for number, zone in enumerate(zones)]
+    writes = [send("PUT /calendars/zones", calendar), send("POST /apply", {"jobs": jobs}), Request("GET", "/v1/jobs")]
+    yield "a calendar in 100 time zones", writes
+    slow = rules("DAILY", "SECONDLY;INTERVAL=604801;BYDAY=MO", "SECONDLY;INTERVAL=1209601;BYDAY=MO")
+    jobs = [job(f"rules-{n}", schedule=slow.replace("T000000", f"T00{n // 60:02}{n % 60:02}")) for n in range(200)]
+    yield "apply: 200 slow schedules", [send("POST /apply", {"jobs": jobs}), Request("GET", "/v1/jobs")]
     stored = send("POST /apply", {"jobs": [job(f"stored-{number}") for number in range(2000)]})
     yield "searches for jobs", [stored, Request("GET", f"/v1/search?search={'e+' * 4000}")]
 
 
-def keep_sending(running: Agent, requests: list[Request], until: float) -> set[int]:
+def keep_sending(running: Server, requests: list[Request], until: float) -> set[int]:
     """Send each request at least once, and go on until this time. Return the statuses of the responses."""
     statuses: set[int] = set()
     with closing(http.client.HTTPConnection("127.0.0.1", running.port, timeout=ANSWER_TIMEOUT_SECONDS)) as connection:
@@ -164,7 +199,7 @@ def keep_sending(running: Agent, requests: list[Request], until: float) -> set[i
     return statuses
 
 
-def worst_lateness(running: Agent, begun: float) -> float:
+def worst_lateness(running: Server, begun: float) -> float:
     """Wait for the probe's next fire. Return how late the latest of its runs since `begun` has started, in seconds."""
     last = math.ceil(time.time())
     while True:
@@ -175,7 +210,7 @@ def worst_lateness(running: Agent, begun: float) -> float:
         time.sleep(0.1)
 
 
-def measure(running: Agent, kind: str, requests: list[Request], given: argparse.Namespace) -> float:
+def measure(running: Server, kind: str, requests: list[Request], given: argparse.Namespace) -> float:
     """Send one kind of input, and print and return the probe's worst lateness meanwhile."""
     begun = time.time()
     until = begun + given.seconds
@@ -188,20 +223,54 @@ def measure(running: Agent, kind: str, requests: list[Request], given: argparse.
     return late
 
 
+def follow_events(running: Server) -> None:
+    """Read the events that a dashboard does, until the server stops."""
+    connection = http.client.HTTPConnection("127.0.0.1", running.port)
+    with closing(connection), suppress(ConnectionError, http.client.IncompleteRead):
+        connection.request("GET", "/v1/events?only=job,overview")
+        deque(connection.getresponse(), maxlen=0)
+
+
+def measure_inputs(receiver: Server, leader: Server, given: argparse.Namespace) -> float:
+    """Send the chosen inputs to the receiver, and return the probe's worst lateness."""
+    threading.Thread(target=follow_events, args=[leader], daemon=True).start()
+    kinds = [*schedule_inputs(), *job_inputs(), *bulk_inputs(), *run_inputs(receiver.port), *stored_inputs()]
+    begun = time.time()
+    time.sleep(given.seconds)
+    print(f"{'an idle server':34} {worst_lateness(receiver, begun) * 1000:6.0f} ms late", flush=True)
+    chosen = [(kind, requests) for kind, requests in kinds if any(word in kind for word in given.words or [""])]
+    return max(measure(receiver, kind, requests, given) for kind, requests in chosen)
+
+
+def measure_election(running: Cluster, when: str) -> None:
+    """Stop the leader, print the probe's worst lateness until the next one has taken over, and start it again."""
+    leader = running.wait_for_leader()
+    begun = time.time()
+    leader.stop()
+    late = worst_lateness(running.wait_for_leader(), begun)
+    print(f"{f'an election {when} the inputs':34} {late * 1000:6.0f} ms late", flush=True)
+    running.start()
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=int, default=3)
     parser.add_argument("--senders", type=int, default=4)
+    parser.add_argument("--cluster", action="store_true")
     parser.add_argument("words", nargs="*")
     given = parser.parse_args()
-    with agent("--log-level=error") as running:
-        kinds = [*schedule_inputs(), *job_inputs(), *bulk_inputs(), *run_inputs(running.port)]
-        running.call("POST", "/v1/jobs", job("probe", schedule="* * * * * *"))
-        begun = time.time()
-        time.sleep(given.seconds)
-        print(f"{'an idle server':34} {worst_lateness(running, begun) * 1000:6.0f} ms late", flush=True)
-        chosen = [(kind, requests) for kind, requests in kinds if any(word in kind for word in given.words or [""])]
-        worst = max(measure(running, kind, requests, given) for kind, requests in chosen)
+    probe = job("probe", schedule="* * * * * *", tags={"server": "true:1"})
+    if given.cluster:
+        with prepared("own") as (servers, _):
+            servers.start()
+            servers.any().call("POST", "/v1/jobs", probe)
+            measure_election(servers, "before")
+            worst = measure_inputs(servers.follower(), servers.wait_for_leader(), given)
+            measure_election(servers, "after")
+    else:
+        with agent("--log-level=error") as running:
+            running.call("POST", "/v1/jobs", probe)
+            worst = measure_inputs(running, running, given)
     print(f"worst: {worst * 1000:.0f} ms")
     return int(worst > MAX_LATE_SECONDS)
 
