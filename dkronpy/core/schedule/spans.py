@@ -6,6 +6,7 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterable
 from datetime import date
+from math import inf
 from operator import itemgetter
 from typing import Final, Protocol
 
@@ -141,6 +142,36 @@ class RecurringSpans(msgspec.Struct, frozen=True, gc=False):
 def lookup_cost(spans: TimeSpans) -> int:
     """Return the number of expressions, rules or tables that a look-up in the spans asks."""
     return spans.schedule.size if isinstance(spans, RecurringSpans) else 1
+
+
+class SpanUnion:
+    """All spans of a calendar. It can remember a look-up, which is slow if there are hundreds of recurring events."""
+
+    __slots__ = ("_known", "parts")
+
+    def __init__(self, parts: tuple[TimeSpans, ...] = ()) -> None:
+        self.parts: Final = parts
+        self._known: tuple[TimeNs, float, TimeNs | None, int] = 0, 0, None, 0
+        """The times [since, until) that have the same result, and that result. Threads share it, so it is one value."""
+
+    def look_up(self, time: TimeNs, *, remember: bool) -> tuple[TimeNs | None, int]:
+        """Return `covered_until` of the first part that covers the time, and the `lookup_cost` of getting there. To
+        `remember` that takes as long again."""
+        since, until, end, cost = self._known
+        if since <= time < until:
+            return end, cost
+        end = None
+        free: list[TimeSpans] = []
+        cost = 0
+        for part in self.parts:
+            cost += lookup_cost(part)
+            if (end := part.covered_until(time)) is not None:
+                break
+            free.append(part)
+        if remember:
+            changes = (end, *(part.next_change(time) for part in free))
+            self._known = time, min((change for change in changes if change is not None), default=inf), end, cost
+        return end, cost
 
 
 def parse_days(texts: Iterable[str], zone: Zone) -> DaySpans:

@@ -121,7 +121,7 @@ def setting(**fields: Any) -> Callable[[Job], Job]:
 CHANGES: dict[str, tuple[DecisionTopic, tuple[object, str, Any]]] = {
     "hashes": (DecisionTopic.FIRE, (fires, "parse", lambda text, zone, job, hash: parse(text, zone, job=f"{job}!"))),
     "spread": (DecisionTopic.FIRE, (fires, "hash_in_range", drawn)),
-    "calendars": (DecisionTopic.OUTCOME, (exclusions, "cached_calendar_spans", lambda *_: ())),
+    "calendars": (DecisionTopic.OUTCOME, (exclusions, "cached_calendar_spans", lambda *_: exclusions.SpanUnion())),
     "pauses": (DecisionTopic.OUTCOME, (Pause, "covers", lambda *_: False)),
     "triggers in a pause": (
         DecisionTopic.OUTCOME,

@@ -24,7 +24,7 @@ from dkronpy.core.planner.step import Decision
 from dkronpy.core.planner.timing.fires import next_fire, too_late_reason
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
 from dkronpy.core.schedule.calendar_events import CalendarEvents, parse_events
-from dkronpy.core.schedule.spans import RecurringSpans, TimeSpans, fixed_spans, lookup_cost, parse_days
+from dkronpy.core.schedule.spans import RecurringSpans, SpanUnion, TimeSpans, fixed_spans, parse_days
 from dkronpy.core.schedule.zones import Zone, default_zone, zone_or_default
 from dkronpy.core.values.units import DAY, TimeNs
 
@@ -108,17 +108,16 @@ class Exclusions:
         """Return what excludes a fire of the job at this time, if anything."""
         if not (job.calendars or job.blackouts or self._global_calendars):
             return None
-        return self._find(job, fire)[0]
+        return self._find(job, fire, remember=True)[0]
 
-    def _find(self, job: Job, fire: TimeNs) -> tuple[Exclusion | None, int]:
+    def _find(self, job: Job, fire: TimeNs, *, remember: bool) -> tuple[Exclusion | None, int]:
         """Return the result of `find`, and the steps that it took."""
         steps = 0
         for calendar, spans, end in self._applicable_spans(job, fire):
-            for span in spans:
-                steps += lookup_cost(span)
-                until = span.covered_until(fire)
-                if until is not None:
-                    return Exclusion(calendar, until if end is None else min(until, end)), steps
+            until, cost = spans.look_up(fire, remember=remember)
+            steps += cost
+            if until is not None:
+                return Exclusion(calendar, until if end is None else min(until, end)), steps
         return None, steps
 
     def next_change(self, job: Job, after: TimeNs) -> TimeNs | None:
@@ -127,7 +126,7 @@ class Exclusions:
             return None
         times: list[TimeNs] = []
         for _, spans, end in self._applicable_spans(job, after):
-            times += [change for span in spans if (change := span.next_change(after)) is not None]
+            times += [change for span in spans.parts if (change := span.next_change(after)) is not None]
             if end is not None and end > after:
                 times.append(end)
         return min(times, default=None)
@@ -155,7 +154,7 @@ class Exclusions:
             after = fire
             if contains_fire(early, fire):
                 continue
-            excluded, steps = self._find(job, fire)
+            excluded, steps = self._find(job, fire, remember=False)
             budget -= _STEPS_PER_TRIED_FIRE + schedule.size + days + steps
             if excluded is None:
                 yield fire
@@ -173,7 +172,7 @@ class Exclusions:
         reason = too_late_reason(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire, until=now))
         return Decision(job, fire, reason=reason, env=env_at(schedule, fire) if reason is None else {})
 
-    def _applicable_spans(self, job: Job, time: TimeNs) -> Iterable[tuple[str, tuple[TimeSpans, ...], TimeNs | None]]:
+    def _applicable_spans(self, job: Job, time: TimeNs) -> Iterable[tuple[str, SpanUnion, TimeNs | None]]:
         """Yield everything that may exclude the job's fires at this time, as (calendar name, its spans, the end of its
         revision). The job's blackouts count as a calendar without a name."""
         if job.blackouts:
@@ -183,7 +182,7 @@ class Exclusions:
             if record is None:
                 continue
             end: TimeNs | None = None
-            spans: tuple[TimeSpans, ...] = ()
+            spans = SpanUnion()
             for revision in reversed(record.revisions):
                 if revision.since < time:
                     calendar = revision.calendar
@@ -228,25 +227,25 @@ def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[Time
     return tuple(spans)
 
 
-def cached_calendar_spans(calendar: Calendar, timezone: str) -> tuple[TimeSpans, ...]:
+def cached_calendar_spans(calendar: Calendar, timezone: str) -> SpanUnion:
     """Return the spans of a stored calendar, or none if this release can't read it. `timezone` is the job's."""
     return _calendar_cache(calendar_spans, calendar, "" if calendar.timezone else timezone, default_zone())
 
 
-def cached_blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[TimeSpans, ...]:
+def cached_blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> SpanUnion:
     """Return the spans of stored blackouts, or none if this release can't read them."""
     return _blackout_cache(blackout_spans, blackouts, timezone, default_zone())
 
 
 def _read_stored(
     read: Callable[[_Stored, str], tuple[TimeSpans, ...]], stored: _Stored, timezone: str, _default: Zone
-) -> tuple[TimeSpans, ...]:
+) -> SpanUnion:
     """Return what `read` does, or no spans if it fails. `_default` is only part of the caches' keys."""
     try:
-        return read(stored, timezone)
+        return SpanUnion(read(stored, timezone))
     except ScheduleError as error:
         log.error("can't read a stored calendar or blackout, so it excludes nothing: %s", error)
-        return ()
+        return SpanUnion()
 
 
 # The caches are separate, so that the blackouts of many jobs don't push out a calendar that is slow to compile.

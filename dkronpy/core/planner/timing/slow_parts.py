@@ -13,7 +13,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.planner.timing.exclusions import Exclusions, cached_blackout_spans, cached_calendar_spans
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule.icalendar import is_slow_to_compile
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import DAY, TimeNs
 
 SlowParts: TypeAlias = dict[Hashable, Callable[[], object]]
 """The functions that compile parts, by a key that is equal for equal parts."""
@@ -48,6 +48,9 @@ def slow_parts_of_calendar(calendar: Calendar, timezones: Iterable[str], now: Ti
 
 
 def _compile_calendar(calendar: Calendar, timezone: str, now: TimeNs) -> None:
-    # The first look-up searches each recurring event for its next occurrence, which later ones remember.
-    for spans in cached_calendar_spans(calendar, timezone):
-        spans.covered_until(now)
+    # The first look-up searches each recurring event for its next occurrence. That only helps look-ups of later times,
+    # and the leader may have fires to catch up on.
+    spans = cached_calendar_spans(calendar, timezone)
+    for part in spans.parts:
+        part.covered_until(now - DAY)
+    spans.look_up(now, remember=True)

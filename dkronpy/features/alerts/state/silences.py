@@ -59,11 +59,11 @@ def find_active_silence(
 
 def quiet_until(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs:
     """Return when the current quiet time ends; 0 if there is none now."""
-    ends = (span.covered_until(now) for span in cached_blackout_spans(times, ""))
+    ends = (span.covered_until(now) for span in cached_blackout_spans(times, "").parts)
     return max((end for end in ends if end is not None), default=0)
 
 
 def next_quiet(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs | None:
     """Return when the next quiet time begins; None if none does."""
-    starts = (span.next_change(now) for span in cached_blackout_spans(times, ""))
+    starts = (span.next_change(now) for span in cached_blackout_spans(times, "").parts)
     return min((start for start in starts if start is not None), default=None)

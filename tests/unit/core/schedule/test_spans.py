@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
@@ -12,7 +13,7 @@ from hypothesis import strategies as st
 from dkronpy.core.model.calendar import Blackout, Calendar
 from dkronpy.core.planner.timing.exclusions import calendar_spans
 from dkronpy.core.schedule import ScheduleError, parse, upcoming_fires
-from dkronpy.core.schedule.spans import RecurringSpans, holiday_days, parse_days
+from dkronpy.core.schedule.spans import RecurringSpans, SpanUnion, fixed_spans, holiday_days, parse_days
 from dkronpy.core.schedule.zones import get_zone
 from tests.unit.core.schedule.test_oracles import RESTLESS, ZONES, moments
 
@@ -109,3 +110,22 @@ def test_days_by_the_clock_end_when_it_first_shows_the_same_time(moment, shift, 
     ends = (zone.to_utc(zone.to_local(start) + 86_400) for start in starts)
     expected = next((end * NS for end in ends if end > time), None)
     assert RecurringSpans(schedule, 86_400 * NS, by_clock=True).covered_until(time * NS) == expected
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_a_remembered_look_up_has_the_result_of_a_new_one(seed: int) -> None:
+    rng = random.Random(seed)
+    zone = "Europe/Berlin"
+    start = 1_806_019_200 * NS  # two days before the clocks change
+    hour = 3600 * NS
+    parts = [
+        parse_days(["2027-03-29"], get_zone(zone)),
+        fixed_spans([(start + 5 * hour, start + 9 * hour)]),
+        RecurringSpans(parse("30 2 * * *", zone), 3 * hour, by_clock=True),
+        RecurringSpans(parse("0 */7 * * *", zone), hour),
+    ]
+    rng.shuffle(parts)
+    remembering = SpanUnion(tuple(parts))
+    for step in range(500):
+        time = start + (step + rng.randint(-2, 2)) * hour // 4 - rng.randint(0, 1)
+        assert remembering.look_up(time, remember=True) == SpanUnion(tuple(parts)).look_up(time, remember=False)
