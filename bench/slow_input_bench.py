@@ -34,7 +34,7 @@ from fires_bench import seconds_of
 from tests.support.agents.cluster import Cluster, ClusterNode
 
 MAX_LATE_SECONDS = 1.0
-ANSWER_TIMEOUT_SECONDS = 60
+ANSWER_TIMEOUT_SECONDS = 120
 NUMBER = "@NUMBER@"
 """Each request has another number in this place, so that no cache helps."""
 

@@ -10,7 +10,6 @@ import logging
 import time
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable
-from functools import partial
 from typing import Final
 
 from dkronpy.core.model.calendar import Blackout, CalendarRecord
@@ -35,8 +34,8 @@ class ScheduleCompiler:
         self._jobs = jobs
         self._compiled = set[int]()
         """The hashes of the parts that have been compiled. The parts themselves could take much memory."""
-        self._stored = Exclusions()
-        """The calendars of the mirror, including those that are not compiled yet."""
+        self._waiting: deque[tuple[str, CalendarRecord | None]] = deque()
+        """The versions of calendars that don't apply yet, oldest first."""
         self.exclusions = Exclusions()
         """The calendars that apply: each in its newest version that is compiled."""
         # With two queues, jobs don't wait for a calendar that has to be compiled for hundreds of time zones.
@@ -46,21 +45,17 @@ class ScheduleCompiler:
         """These are called whenever a job has left its queue, or the `exclusions` have changed."""
 
     def update_job(self, job: Job) -> None:
-        now = time.time_ns()
-        parts = slow_parts.slow_parts_of_job(job, self._stored, now)
-        if self.pending_calendars:
-            parts |= slow_parts.slow_parts_of_job(job, self.exclusions, now)
+        parts = slow_parts.slow_parts_of_job(job, self.exclusions, time.time_ns())
+        for name, record in self._waiting:
+            parts |= _parts_of_calendar(name, record, [job])
         if self._is_pending(parts):
             self.pending_jobs.add(job.name, parts, self._notify)
 
     def update_calendar(self, name: str, record: CalendarRecord | None) -> None:
-        self._stored = self._stored.with_record(name, record)
-        parts: SlowParts = {}
-        if record is not None and (calendar := record.calendar) is not None:
-            zones = (job.timezone for job in self._jobs() if calendar.all_jobs or name in job.calendars)
-            parts = slow_parts.slow_parts_of_calendar(calendar, zones, time.time_ns())
+        parts = _parts_of_calendar(name, record, self._jobs())
         if self._is_pending(parts) or name in self.pending_calendars:
-            self.pending_calendars.add(name, parts, partial(self._apply_calendar, name, record))
+            self._waiting.append((name, record))
+            self.pending_calendars.add(name, parts, lambda: self._apply_calendar(*self._waiting.popleft()))
         else:
             self._apply_calendar(name, record)
 
@@ -97,6 +92,14 @@ class ScheduleCompiler:
                 if len(self._compiled) >= _MAX_REMEMBERED_PARTS:
                     self._compiled.clear()
                 self._compiled.add(hash(key))
+
+
+def _parts_of_calendar(name: str, record: CalendarRecord | None, jobs: Iterable[Job]) -> SlowParts:
+    """Return the calendar's slow parts for those of the jobs to which it applies."""
+    if record is None or (calendar := record.calendar) is None:
+        return {}
+    zones = (job.timezone for job in jobs if calendar.all_jobs or name in job.calendars)
+    return slow_parts.slow_parts_of_calendar(calendar, zones, time.time_ns())
 
 
 class CompileQueue:

@@ -89,10 +89,15 @@ async def test_a_calendar_is_compiled_for_the_zones_of_its_jobs_before_it_applie
 
         # A quick version doesn't overtake a slow one, which would then replace it.
         with compiling_held():
-            await calendars.put("closed", replace(calendar, description="again"), by="test")
+            await calendars.put("closed", replace(calendar, days=("2099-01-01",)), by="test")
             await calendars.put("closed", Calendar(all_jobs=True), by="test")
+            await bench.jobs.put(Job("lima", 0, schedule="@daily", timezone="America/Lima"), by="test")
         await bench.leader._resources.mirror.compiler.pending_calendars.wait()
         assert not any(scheduler.exclusions.find(job, CHRISTMAS) for job in jobs)
+        # Both slow versions were also compiled for the job that came meanwhile.
+        await eventually(lambda: "lima" in scheduler.jobs)
+        assert len(threads) == 6
+        assert threading.current_thread() not in threads
 
 
 async def test_a_server_is_only_healthy_once_its_calendars_apply() -> None:
