@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache, partial
 
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.names import matches_any_pattern
@@ -41,12 +42,13 @@ class SilenceIndex:
             self._by_job.setdefault(silence.job, {})[id] = silence
         self._general = self._by_job.pop("", {})
         self._names = {name for silence in self._general.values() for name in silence.jobs or "*"}
-        self._patterns = [name for name in self._names if "*" in name]
+        patterns = [name for name in self._names if "*" in name]
+        self._matches = lru_cache(maxsize=1024)(partial(matches_any_pattern, patterns=patterns))
 
     def candidates(self, name: str) -> dict[str, Silence]:
         """Return the silences by id: acknowledgements, then the job's other silences, then the general silences."""
         own = self._by_job.get(name, {})
-        return own | self._general if name in self._names or matches_any_pattern(name, self._patterns) else own
+        return own | self._general if name in self._names or self._matches(name) else own
 
 
 def find_active_silence(

@@ -158,8 +158,10 @@ EVENT_NAMES: Final = (*(name for name in dict.fromkeys(EVENT_BY_KIND.values()) i
 _JOB_EVENTS: Final = frozenset({"job", "execution", "trigger", "backfill"})
 _DEFAULT_EVENTS: Final = frozenset(EVENT_NAMES).difference(_OPT_IN_EVENTS)
 _OVERVIEW_INTERVAL_SECONDS: Final = 1.0
-_MAX_ENCODING_SECONDS: Final = 0.1
-"""After this much processor time, the other jobs in a batch of changes are sent in slices, so that runs can start."""
+_MAX_SHARE_OF_TIME: Final = 0.2
+"""The mirror waits while events are sent. Beyond this share of the time, those about jobs are sent later, in slices."""
+_BURST_SECONDS: Final = 0.5
+"""The share of this much time can be used at once."""
 
 
 def _join_repeated(request: Request, name: str) -> str:
@@ -196,6 +198,8 @@ class EventRoutes(ContextResource, tag="cluster"):
         self._overview_task: asyncio.Task[None] | None = None
         self._delayed: dict[str, list[RecordChange]] = {}
         """The changes that wait to be sent, by job. The events about one job keep their order."""
+        self._busy_until = 0.0
+        """The time (monotonic) up to which the share for sending is used up."""
         self._delayed_task: asyncio.Task[None] | None = None
         self._mirror.subscribe(self._on_change)
 
@@ -272,20 +276,28 @@ class EventRoutes(ContextResource, tag="cluster"):
             return
         # A job's JSON names the broken ancestors that block it, so a change can concern the job's descendants.
         below = dict.fromkeys(job for change in changes for job in find_affected_descendants(self._mirror, change))
-        compiling = self._mirror.compiler.pending_jobs
-        until = time.thread_time() + _MAX_ENCODING_SECONDS
         for change in (*changes, *(RecordChange("states", job, "", None, None) for job in below)):
             if (name := EVENT_BY_KIND.get(change.kind)) is None:
                 continue
-            # A job's JSON has its next fire, which can be slow to find.
-            is_slow = name == "job" and (change.name in compiling or time.thread_time() > until)
-            if is_slow or (name in _JOB_EVENTS and change.name in self._delayed):
-                self._delayed.setdefault(change.name, []).append(change)
+            if name in _JOB_EVENTS and change.name in self._delayed:
+                self._delayed[change.name].append(change)
+            elif name == "job":
+                self._send_or_delay_job(change)
             else:
                 self._send(change)
         if self._delayed and (self._delayed_task is None or self._delayed_task.done()):
             self._delayed_task = asyncio.create_task(self._send_delayed())
             self._delayed_task.add_done_callback(_log_failure)
+
+    def _send_or_delay_job(self, change: RecordChange) -> None:
+        """A job's JSON has its next fire and its silences, which can be slow to find."""
+        now = time.monotonic()
+        if change.name in self._mirror.compiler.pending_jobs or self._busy_until > now + _BURST_SECONDS:
+            self._delayed[change.name] = [change]
+            return
+        begun = time.thread_time()
+        self._send(change)
+        self._busy_until = max(self._busy_until, now) + (time.thread_time() - begun) / _MAX_SHARE_OF_TIME
 
     async def _send_delayed(self) -> None:
         while self._delayed:

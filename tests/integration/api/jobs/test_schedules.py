@@ -182,3 +182,12 @@ async def test_the_next_fire_follows_a_large_calendar_once_that_is_written(api: 
     assert (await api.put("/v1/calendars/closed", json=calendar)).status == 200
     after = await (await api.get("/v1/jobs/job1")).json()
     assert parse_rfc3339(after["next"]) - parse_rfc3339(before["next"]) == 86_400 * SECOND
+
+
+async def test_events_that_are_sent_later_keep_their_order(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dkronpy.features.dashboard.api.events._BURST_SECONDS", -1e12)
+    async with api.get("/v1/events?only=job,trigger") as stream:
+        received = events(stream)
+        await anext(received)
+        assert (await api.post("/v1/jobs?runoncreate", json=JOB)).status == 201
+        assert [(await anext(received))[0] for _ in range(2)] == ["job", "trigger"]
