@@ -53,8 +53,12 @@ def join_names(names: Sequence[str], limit: int = MAX_LISTED_NAMES) -> str:
 
 
 def join_with_and(words: Sequence[str]) -> str:
-    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
+    return _join_with("and", words)
 
 
 def join_with_or(words: Sequence[str]) -> str:
-    return " or ".join(filter(None, (", ".join(words[:-1]), words[-1])))
+    return _join_with("or", words)
+
+
+def _join_with(conjunction: str, words: Sequence[str]) -> str:
+    return f" {conjunction} ".join(filter(None, (", ".join(words[:-1]), words[-1])))

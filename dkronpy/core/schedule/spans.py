@@ -155,8 +155,9 @@ class SpanUnion:
         """The times [since, until) that have the same result, and that result. Threads share it, so it is one value."""
 
     def look_up(self, time: TimeNs, *, remember: bool) -> tuple[TimeNs | None, int]:
-        """Return `covered_until` of the first part that covers the time, and the `lookup_cost` of getting there. To
-        `remember` that takes as long again."""
+        """Return until when the first part that covers this time covers it, or None if no part does, and the total
+        `lookup_cost` of the parts that were asked. With `remember`, the look-up takes twice as long, but later ones
+        take no time until one of those parts begins or ends a span."""
         since, until, end, cost = self._known
         if since <= time < until:
             return end, cost
