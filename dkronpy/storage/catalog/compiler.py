@@ -9,7 +9,7 @@ import asyncio
 import logging
 import time
 from collections import Counter, deque
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Final
 
 from dkronpy.core.model.calendar import Blackout, CalendarRecord
@@ -51,13 +51,18 @@ class ScheduleCompiler:
         if self._is_pending(parts):
             self.pending_jobs.add(job.name, parts, self._notify)
 
-    def update_calendar(self, name: str, record: CalendarRecord | None) -> None:
-        parts = _parts_of_calendar(name, record, self._jobs())
-        if self._is_pending(parts) or name in self.pending_calendars:
-            self._waiting.append((name, record))
-            self.pending_calendars.add(name, parts, lambda: self._apply_calendar(*self._waiting.popleft()))
-        else:
-            self._apply_calendar(name, record)
+    def update_calendars(self, records: Mapping[str, CalendarRecord | None]) -> None:
+        """Apply new versions of calendars, each as soon as it is compiled. None stands for a deleted calendar."""
+        ready: dict[str, CalendarRecord | None] = {}
+        for name, record in records.items():
+            parts = _parts_of_calendar(name, record, self._jobs())
+            if self._is_pending(parts) or name in self.pending_calendars:
+                self._waiting.append((name, record))
+                self.pending_calendars.add(name, parts, self._apply_oldest_waiting)
+            else:
+                ready[name] = record
+        if ready:
+            self._apply_calendars(ready)
 
     def add_blackouts(self, blackouts: tuple[Blackout, ...]) -> None:
         """Compile blackouts that belong to no job. They apply without waiting for that."""
@@ -74,8 +79,12 @@ class ScheduleCompiler:
         if self.pending_jobs:
             await self.compile([job for job in jobs if job.name in self.pending_jobs])
 
-    def _apply_calendar(self, name: str, record: CalendarRecord | None) -> None:
-        self.exclusions = self.exclusions.with_record(name, record)
+    def _apply_oldest_waiting(self) -> None:
+        name, record = self._waiting.popleft()
+        self._apply_calendars({name: record})
+
+    def _apply_calendars(self, records: Mapping[str, CalendarRecord | None]) -> None:
+        self.exclusions = self.exclusions.with_records(records)
         self._notify()
 
     def _notify(self) -> None:

@@ -152,6 +152,7 @@ class Mirror:
         self.rollback: rollback.StoreRollback | None = None
         """What the store lost when it was restored to an older state, until a leader has written it back."""
         self._emptied = False
+        self._is_compiling = False
         self._renumbered = False
         """Whether `renumber` was called since the watch began."""
         self._retry_requested = asyncio.Event()
@@ -211,6 +212,8 @@ class Mirror:
         """A message for users that says why the mirror may be out of date, or None if it is current."""
         if self.healthy:
             return None
+        if self._is_compiling:
+            return "complex schedules and large calendars are still being compiled"
         return EMPTY_STORE_MESSAGE if self._emptied else "the store can't be read"
 
     async def wait_until_absent(self, kind: RecordKind[Id, Record], id: Id) -> None:
@@ -332,8 +335,10 @@ class Mirror:
         # The pages were read at different revisions. Only a watch from the first page's revision misses nothing.
         self.revision = first_revision or 0
         # Only a healthy server leads. It may have to catch up on hours, so none of its calendars may be out of date.
+        self._is_compiling = True
         await self.compiler.pending_calendars.wait()
         await self.compiler.pending_jobs.wait()
+        self._is_compiling = False
         self.healthy = True
         self._wake_waiters()
         self.loaded.set()
@@ -366,6 +371,8 @@ class Mirror:
             self.last_change = time.time_ns()
         if changes:
             changed = {change.kind for change in changes}
+            if "calendars" in changed:
+                self.compiler.update_calendars({one.name: one.new for one in changes if one.kind == "calendars"})
             for listener, kinds in tuple(self._listeners):
                 if not kinds:
                     listener(changes)
@@ -401,8 +408,6 @@ class Mirror:
                 self._index_job(name, before or _NO_JOB, record or _NO_JOB)
                 if record is not None:
                     self.compiler.update_job(record)
-            case "calendars":
-                self.compiler.update_calendar(name, record)
             case "states" if record is not None and record.outage is not None and not record.outage.ended:
                 self.outages.add(name)
             case "states":

@@ -95,10 +95,9 @@ class Exclusions:
         calendars = ((name, each.calendar) for name, record in self.records.items() for each in record.revisions)
         return tuple(sorted({name for name, calendar in calendars if calendar is not None and calendar.all_jobs}))
 
-    def with_record(self, name: str, record: CalendarRecord | None) -> Exclusions:
-        """Return these calendars with one added or replaced, or removed if its record is None."""
-        others = {other: kept for other, kept in self.records.items() if other != name}
-        return Exclusions(others if record is None else {**others, name: record})
+    def with_records(self, changed: Mapping[str, CalendarRecord | None]) -> Exclusions:
+        """Return these calendars with some added or replaced. A calendar whose record is None is removed."""
+        return Exclusions({name: record for name, record in {**self.records, **changed}.items() if record is not None})
 
     def calendar_names(self, job: Job) -> tuple[str, ...]:
         """Return the calendars that the job names, and those that apply or once applied to every job."""

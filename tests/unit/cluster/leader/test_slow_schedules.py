@@ -110,7 +110,7 @@ async def test_a_server_is_only_healthy_once_its_calendars_apply() -> None:
         with compiling_held():
             watching = asyncio.create_task(mirror.run())
             await eventually(lambda: mirror.calendars)
-            assert mirror.fault
+            await eventually(lambda: "still being compiled" in mirror.fault)
         await mirror.loaded.wait()
         assert mirror.compiler.exclusions.find(job, CHRISTMAS)
         watching.cancel()
