@@ -12,7 +12,7 @@ from aiohttp.web import Request
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility, author_of
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import JsonObject, object_of
 from dkronpy.api.base.parameters import NOTE_SCHEMA, InBody, parse_note
 from dkronpy.api.base.responses import parse_field
@@ -60,19 +60,19 @@ class PauseRoutes(ContextResource, tag="cluster"):
         before = self._context.shown_pause
         pause = await self._catalog.controls.unpause(by=author_of(request))
         ended_now = pause.until > 0 and pause != before
-        if ended_now and (skipped := await self._find_skipped_jobs(pause, self._visibility_of(request))):
+        if ended_now and (skipped := await self._find_skipped_jobs(request, pause)):
             worst = heapq.nsmallest(MAX_LISTED_JOBS, skipped, key=lambda one: (not one.urgent, not one.last, one.job))
             return replace(describe_pause(pause), skipped=worst, skipped_jobs=len(skipped))
         return describe_pause(pause)
 
-    async def _find_skipped_jobs(self, pause: Pause, visibility: Visibility) -> list[SkippedJobSchema]:
+    async def _find_skipped_jobs(self, request: Request, pause: Pause) -> list[SkippedJobSchema]:
         """Return the jobs that would have run during a pause that has ended. This follows from their schedules, because
         a long pause leaves too many records to read, and the leader may not have written the last ones yet."""
         recorded = await self._read_skipped_fires(pause)
-        await self._mirror.compiler.compile_pending(stored.value for stored in visibility.jobs.values())
+        jobs = await self._context.compiled_jobs(request)
         exclusions = self._context.exclusions
         skipped: list[SkippedJobSchema] = []
-        async for stored in cooperatively([*visibility.jobs.values()]):
+        async for stored in cooperatively(jobs):
             if not _is_started_here(job := stored.value):
                 continue
             schedule = readable_schedule(job)

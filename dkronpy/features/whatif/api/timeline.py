@@ -176,10 +176,8 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         )
 
     async def _take_snapshot(self, request: Request) -> TimelineBuilder:
-        jobs = {name: stored.value for name, stored in self._visibility_of(request).jobs.items()}
-        await self._mirror.compiler.compile_pending(jobs.values())
         return TimelineBuilder(
-            jobs=jobs,
+            jobs={stored.value.name: stored.value for stored in await self._context.compiled_jobs(request)},
             state=lambda name: state_of(self._mirror, name),
             exclusions=self._context.exclusions,
             candidates=candidates_of(self._services),

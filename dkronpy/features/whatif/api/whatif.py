@@ -202,8 +202,8 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         start, end = _resolve_period(spec, self._now())
         fleet = NodeAvailability(members, self._mirror.drains, _resolve_absences(spec, members, start, end))
         before, after = await self._build_scenarios(request, spec)
-        await self._mirror.compiler.compile_pending(before.jobs.values())
-        await self._mirror.compiler.compile(after.jobs.values(), after.exclusions)
+        uncompiled = (job for job in after.jobs.values() if spec.calendars or job is not before.jobs.get(job.name))
+        await self._mirror.compiler.compile(uncompiled, after.exclusions)
         forecast = ScenarioComparison(before, after, fleet, start, end)
         changed = await self._slicer.run(forecast.compare_jobs(_make_time_limit(request, CHANGED_JOBS_SECONDS)))
         affected = await self._slicer.run(forecast.find_affected_dependents(changed))
@@ -245,7 +245,7 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         visibility = self._visibility_of(request)
         calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
         checked, _ = await validate_jobs(context, visibility, spec.jobs, calendars)
-        current = [stored.value for stored in visibility.jobs.values()]
+        current = [stored.value for stored in await context.compiled_jobs(request)]
         if new_names := {plan.former_name: name for name, plan in checked.items() if plan.former_name}:
             current = [after_renames(job, new_names) for job in current]  # A new name alone changes no run.
         before = Scenario({job.name: job for job in current}, context.exclusions)
