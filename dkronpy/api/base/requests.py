@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import re
 import time
-from typing import Any, Final, cast
+from itertools import count
+from typing import Any, Final, TypeAlias, cast
 
 import msgspec
 from aiohttp import web
@@ -124,9 +125,13 @@ class _Key(str):
     __slots__ = ()
 
 
-_SPLITTER: Final = msgspec.json.Decoder(
-    list[msgspec.Raw] | dict[_Key, msgspec.Raw] | str, dec_hook=lambda _, key: _Key(key)
-)
+class _SkippedObject(msgspec.Struct, gc=False):
+    """Any object. The decoder skips its content, so this is the quickest way to count the entries of a list."""
+
+
+_Pieces: TypeAlias = list[msgspec.Raw] | dict[_Key, msgspec.Raw] | str
+_MAX_UNCOUNTED_VALUES: Final = 1_000_000
+"""The entries of a list with more values are counted before the list is split."""
 BULK_THREAD: Final = DaemonThreadPool("large requests")
 """One thread is enough for work in Python, and each further one would take turns away from the loop."""
 
@@ -140,11 +145,10 @@ async def decode_bulk(raw: bytes, levels: int = 2) -> Any:
 
 
 def _decode_large(raw: bytes, levels: int) -> Any:
-    starts = range(0, len(raw), MAX_BODY_BYTES)
-    if sum(raw.count(mark, start, start + MAX_BODY_BYTES) for start in starts for mark in b",[{") > MAX_BULK_VALUES:
+    if _count_values(raw) > MAX_BULK_VALUES:
         raise HttpError(413, f"the body has more than {MAX_BULK_VALUES:,} values: send fewer jobs at once")
     try:
-        return _decode_pieces(raw if raw[:1] in (b"[", b"{") else decode_text(raw).encode(), levels)
+        return _decode_pieces(raw if raw[:1] in (b"[", b"{") else decode_text(raw).lstrip().encode(), levels)
     except (FormatError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         if len(raw) <= MAX_BODY_BYTES:
             return decode(raw)  # This explains the mistake better.
@@ -156,16 +160,49 @@ def _decode_pieces(raw: bytes | msgspec.Raw, levels: int) -> Any:
         return _limit_values(_DECODER.decode(raw), len(raw))
     if not levels:
         raise HttpError(413, f"a job or calendar in the body is too large: at most {MAX_BODY_BYTES} bytes are allowed")
-    begun = time.thread_time()
-    pieces = _SPLITTER.decode(raw)
-    time.sleep(time.thread_time() - begun)  # The loop catches up before the next long call.
+    if memoryview(raw)[:1] == b"[" and _count_values(raw) > _MAX_UNCOUNTED_VALUES:
+        _check_long_list(raw)
+    pieces: _Pieces = _decode_level(raw, _Pieces)
     if isinstance(pieces, str):
         return pieces
-    if len(pieces) > MAX_BULK_ENTRIES:
-        raise HttpError(413, f"a list or object has more than {MAX_BULK_ENTRIES:,} entries: send fewer at once")
     if isinstance(pieces, list):
+        _limit_entries(len(pieces))
         return [_decode_pieces(piece, levels - 1) for piece in pieces]
     return {str(key): _decode_pieces(piece, levels - 1) for key, piece in pieces.items()}
+
+
+def _count_values(raw: bytes | msgspec.Raw) -> int:
+    """Return an upper bound for the number of values within the outermost one."""
+    chunks = (bytes(memoryview(raw)[start : start + MAX_BODY_BYTES]) for start in range(0, len(raw), MAX_BODY_BYTES))
+    return sum(chunk.count(mark) for chunk in chunks for mark in b",[{")
+
+
+def _check_long_list(raw: bytes | msgspec.Raw) -> None:
+    """Refuse a list with millions of entries before it is split, which would hold up the loop for up to a second."""
+    try:
+        _limit_entries(len(_decode_level(raw, list[_SkippedObject | None])))
+    except msgspec.ValidationError as error:
+        problem = f"a list with more than {_MAX_UNCOUNTED_VALUES:,} values in all may only contain objects"
+        raise HttpError(413, f"{problem} ({error}): send fewer at once") from None
+
+
+def _decode_level(raw: bytes | msgspec.Raw, level: object) -> Any:
+    """Decode the outermost value as the type `level`, which leaves the values within it undecoded."""
+    keys = count(1)
+
+    def read_key(_: type, key: str) -> _Key:
+        _limit_entries(next(keys))
+        return _Key(key)
+
+    begun = time.thread_time()
+    decoded = msgspec.json.decode(raw, type=level, dec_hook=read_key)
+    time.sleep(time.thread_time() - begun)  # The loop catches up before the next long call.
+    return decoded
+
+
+def _limit_entries(entries: int) -> None:
+    if entries > MAX_BULK_ENTRIES:
+        raise HttpError(413, f"a list or object has more than {MAX_BULK_ENTRIES:,} entries: send fewer at once")
 
 
 # ---- Entity tags in the headers If-Match and If-None-Match.

@@ -34,6 +34,11 @@ async def test_a_large_body_is_decoded_whole(encoding: str) -> None:
     assert await requests.decode_bulk(json.dumps(body, ensure_ascii=False).encode(encoding)) == body
 
 
+async def test_a_list_of_objects_may_have_millions_of_values() -> None:
+    jobs = [{"values": [0] * 1000}] * 1100 + [None]
+    assert await requests.decode_bulk(json.dumps({"jobs": jobs}).encode()) == {"jobs": jobs}
+
+
 async def test_a_backup_may_have_large_values() -> None:
     backup = [{"metadata": {"notes": "x" * 2_000_000}}]
     assert await requests.decode_bulk(json.dumps(backup).encode(), levels=4) == backup
@@ -44,12 +49,15 @@ async def test_a_backup_may_have_large_values() -> None:
     [
         (zeros(4_000_001), 413, "4,000,000 values"),
         (zeros(200_001), 413, "200,000 entries"),
+        (zeros(1_000_001), 413, "may only contain objects"),
+        (b"[%b{}]" % (b"{}," * 600_000), 413, "200,000 entries"),
+        (b'{%b"a":0}' % (b'"a":0,' * 200_000), 413, "200,000 entries"),
         (b"[%b]" % zeros(100_001), 413, "100,000 values"),
         (b'[{"notes":"%b"}]' % (b"x" * (1 << 20)), 413, "too large"),
         (b"[" * 2_000_000, 400, "not a JSON"),
         (b"[%b,]" % zeros(100_001), 400, "remove the comma"),
     ],
-    ids=["values", "entries", "values of a job", "size of a job", "nesting", "syntax"],
+    ids=["values", "entries", "numbers", "objects", "keys", "values of a job", "size of a job", "nesting", "syntax"],
 )
 async def test_a_large_body_has_budgets(jobs: bytes, status: int, reason: str) -> None:
     with pytest.raises(HttpError, match=reason) as refusal:
