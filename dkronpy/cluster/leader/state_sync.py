@@ -18,8 +18,8 @@ from dkronpy.core.model.runs.execution import parse_execution_id
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.values.units import TimeNs
+from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange
-from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.util.time_slices import cooperatively
 
 WATCH_GAP_MESSAGE: Final = "the watch of the store was interrupted for so long that edits are missing"
@@ -29,7 +29,7 @@ async def load_scheduler_state(resources: LeaderResources, epoch: int) -> Schedu
     """Build the scheduler state from the mirror. The caller must subscribe to the mirror before it awaits anything
     else. Raises LeadershipLostError."""
     mirror = resources.mirror
-    edits = await read_unadopted_edits(mirror, resources.catalog.jobs)
+    edits = await read_unadopted_edits(resources.catalog)
     now = resources.now()
     reload_count = mirror.reload_count
     concurrent_changes = list[RecordChange]()
@@ -95,11 +95,12 @@ def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspe
     return True
 
 
-async def read_unadopted_edits(mirror: Mirror, jobs: JobRecordWriter) -> dict[str, Sequence[Edit]]:
+async def read_unadopted_edits(catalog: Catalog) -> dict[str, Sequence[Edit]]:
     """Return the edits of every job that has changed since its adoption, up to what the mirror shows.
 
     The edits of a job are read once, and later ones come from the mirror's watch. So this ends even if jobs are edited
     all the time. Take the snapshot before anything else is awaited, or newer edits are missing."""
+    mirror = catalog.mirror
     by_job: dict[str, list[Edit]] = {}
     reload_count = mirror.reload_count
 
@@ -117,9 +118,13 @@ async def read_unadopted_edits(mirror: Mirror, jobs: JobRecordWriter) -> dict[st
             if not missing:
                 return {name: edits for name, edits in by_job.items() if edits}
             for name in missing:
+                if (recent := catalog.recent_edits.find(name)) is not None:
+                    by_job[name] = recent
+                    continue
                 concurrent_changes: list[Edit] = []
                 by_job[name] = concurrent_changes
-                edits = [edit for edit in await jobs.list_edits(name) if edit.since >= _adopted_at(mirror, name)]
+                stored = await catalog.jobs.list_edits(name)
+                edits = [edit for edit in stored if edit.since >= _adopted_at(mirror, name)]
                 for edit in concurrent_changes:
                     _append_if_newer(edits, edit)
                 by_job[name] = edits

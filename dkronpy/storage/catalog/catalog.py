@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.catalog.recent_edits import RecentEdits
 from dkronpy.storage.catalog.writers.accounts import RoleWriter, TokenWriter, WebSessionWriter
 from dkronpy.storage.catalog.writers.audit import Archive, ArchivedStore, Auditor
 from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
@@ -65,6 +66,7 @@ class Catalog:
         self.cipher = cipher
         self.hooks = hooks
         self.jobs = JobRecordWriter(store, mirror, now, hooks)
+        self.recent_edits = RecentEdits(mirror)
         self.renames = RenameWriter(store, mirror, now, hooks)
         self.requests = LeaderRequestWriter(store, mirror, now)
         self.idempotency_records = IdempotencyRecords(store, mirror, now)

@@ -4,20 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import random
 import time
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 
 import pytest
+from msgspec.structs import replace
 
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.cluster.leader import state_sync
 from dkronpy.cluster.leader.state_sync import read_unadopted_edits
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.storage.catalog.keys import Keys
+from dkronpy.core.model.job_state import JobState
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
-from dkronpy.storage.store.contract import Page
+from dkronpy.storage.catalog.writers.secrets import SecretCipher
+from dkronpy.storage.store.contract import Delete, Page, Put
+from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
 from tests.support.waiting import eventually
 from tests.unit.cluster.leader.test_sessions import leading
@@ -28,12 +34,12 @@ KEYS = Keys("test", FEATURE_KINDS)
 class BusyStore(MemoryStore):
     """A store that calls `meanwhile` just before a job's edits are read and again before the answer arrives."""
 
-    jobs: JobRecordWriter
+    catalog: Catalog
     quiet = True
     reads = 0
 
     async def meanwhile(self, name: str) -> None:
-        await edit(self.jobs, name)
+        await edit(self.catalog.jobs, name)
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         if self.quiet or not prefix.startswith(f"{KEYS.root}edits/"):
@@ -67,11 +73,11 @@ async def catalog() -> AsyncGenerator[tuple[BusyStore, Mirror, JobRecordWriter]]
     store = BusyStore()
     await store.open()
     mirror = Mirror(store, KEYS)
-    jobs = store.jobs = JobRecordWriter(store, mirror, time.time_ns)
+    store.catalog = Catalog(store, mirror, MemoryHistory(), time.time_ns, SecretCipher(lambda: [b"k" * 32]))
     watching = asyncio.create_task(mirror.run())
     try:
         await mirror.loaded.wait()
-        yield store, mirror, jobs
+        yield store, mirror, store.catalog.jobs
     finally:
         watching.cancel()
         with suppress(asyncio.CancelledError):
@@ -86,7 +92,7 @@ async def test_loading_ends_even_if_jobs_are_edited_constantly() -> None:
                 await edit(jobs, name)
         store.quiet = False
         async with asyncio.timeout(30):
-            found = await read_unadopted_edits(mirror, jobs)
+            found = await read_unadopted_edits(store.catalog)
         store.quiet = True
         assert store.reads == 2
         assert {name: len(edits) for name, edits in found.items()} == {"a": 4, "b": 4}
@@ -112,7 +118,7 @@ async def test_reads_jobs_that_change_while_others_are_read() -> None:
 
         store.meanwhile = meanwhile
         store.quiet = False
-        found = await read_unadopted_edits(mirror, jobs)
+        found = await read_unadopted_edits(store.catalog)
         store.quiet = True
         assert found == await stored(jobs, "a", "b", "new", "late")
         assert found["b"][-1].job is None
@@ -144,11 +150,89 @@ async def test_edits_that_the_watch_missed_are_read() -> None:
 
         store.meanwhile = meanwhile
         store.quiet = False
-        found = await read_unadopted_edits(mirror, jobs)
+        found = await read_unadopted_edits(store.catalog)
         store.quiet = True
         assert mirror.reload_count == 1
         assert found == await stored(jobs, "a", "b")
         assert len(found["a"]) == 3
+
+
+async def adopt(store: BusyStore, name: str, since: int) -> None:
+    revision = await store.commit([], [Put(KEYS.state(name), encode(JobState(adopted=since)))])
+    await store.catalog.mirror.wait_for_revision(revision)
+
+
+def definitions(edits: list[Edit]) -> list[tuple[int, Job | None]]:
+    return [(one.since, one.job) for one in edits]
+
+
+async def test_edits_that_the_watch_has_shown_are_not_read() -> None:
+    async with catalog() as (store, mirror, jobs):
+        names = ("edited", "deleted", "adopted")
+        for name in names:
+            await edit(jobs, name)
+            await adopt(store, name, mirror.jobs[name].value.since)
+            await edit(jobs, name)
+            await edit(jobs, name)
+        await jobs.delete("deleted", by="")
+        await adopt(store, "adopted", mirror.jobs["adopted"].value.since)
+        store.quiet = False
+        found = await read_unadopted_edits(store.catalog)
+        store.quiet = True
+        assert store.reads == 0
+        assert found == await stored(jobs, "edited", "deleted")
+        assert store.catalog.recent_edits.find("adopted") is None
+
+
+@pytest.mark.parametrize("seed", range(10))
+async def test_remembered_edits_are_those_in_the_store(seed: int) -> None:
+    rng = random.Random(seed)
+    async with catalog() as (store, mirror, jobs):
+        other = MemoryStore(store.data)
+        await other.open()
+
+        async def commit(*operations: Put | Delete) -> None:
+            await mirror.wait_for_revision(await store.commit([], operations))
+
+        await edit(jobs, "a")
+        remembered = 0
+        for _ in range(80):
+            edits = await jobs.list_edits("a")
+            adopted = mirror.states["a"].value.adopted if "a" in mirror.states else 0
+            last = edits[-1]
+            match rng.choice(["edit"] * 3 + ["adopt"] * 3 + ["delete", "rewrite", "move", "unseen edit"]):
+                case "adopt":
+                    await adopt(store, "a", rng.choice([one.since for one in edits if one.since >= adopted]))
+                case "delete" if last.job:
+                    await jobs.delete("a", by="")
+                case "rewrite" if last.job:  # as the rename of a parent does, in two commits
+                    job = replace(last.job, displayname=str(rng.random()))
+                    puts = [
+                        Put(KEYS.job("a"), encode(job)),
+                        Put(KEYS.edit("a", job.since), encode(replace(last, job=job))),
+                    ]
+                    for put in rng.sample(puts, 2):
+                        await commit(put)
+                case "move" if last.job and last.since > adopted:  # as the correction of a clock does
+                    job = replace(last.job, since=last.since - 1)
+                    moved = Put(KEYS.edit("a", job.since), encode(Edit(job.since, job=job)))
+                    await commit(Delete(KEYS.edit("a", last.since)), moved, Put(KEYS.job("a"), encode(job)))
+                case "unseen edit" if last.job:
+                    job = replace(last.job, since=time.time_ns())
+                    store.cut()
+                    written = Put(KEYS.edit("a", job.since), encode(Edit(job.since, job=job)))
+                    revision = await other.commit([], [written, Put(KEYS.job("a"), encode(job))])
+                    store.connect()
+                    mirror.retry_now()
+                    await mirror.wait_for_revision(revision)
+                case _:
+                    await edit(jobs, "a")
+            if (recent := store.catalog.recent_edits.find("a")) is not None:
+                remembered += 1
+                unadopted = [one for one in await jobs.list_edits("a") if one.since >= mirror.states["a"].value.adopted]
+                assert definitions(recent) == definitions(unadopted)
+        await other.close()
+        assert remembered
 
 
 async def test_other_tasks_go_on_while_the_state_loads_and_their_edits_reach_it(
