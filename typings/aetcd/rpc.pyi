@@ -47,7 +47,14 @@ class KeyValue:
 
 class RangeRequest:
     def __init__(
-        self, *, key: bytes, range_end: bytes = b"", limit: int = 0, keys_only: bool = False, revision: int = 0
+        self,
+        *,
+        key: bytes,
+        range_end: bytes = b"",
+        limit: int = 0,
+        keys_only: bool = False,
+        revision: int = 0,
+        serializable: bool = False,
     ) -> None: ...
 
 class RangeResponse:

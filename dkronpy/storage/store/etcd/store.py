@@ -26,7 +26,9 @@ from dkronpy.storage.store.etcd.endpoints import (
     parse_etcd_endpoints,
     raise_if_closed,
 )
+from dkronpy.storage.store.etcd.watch import WatchProgress, prefix_range, split_into_batches, stream_changes
 from dkronpy.storage.store.shared import SharedStore
+from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 
@@ -36,8 +38,6 @@ T = TypeVar("T", rpc.RangeResponse, rpc.TxnResponse)
 MAX_TRANSACTION_OPERATIONS = 128
 """The number of operations that etcd allows in a transaction, unless its --max-txn-ops is lower."""
 MIN_VERSION = (3, 4)
-REVISION_CHECK_TIMEOUT_SECONDS = 2.0
-"""The time that etcd may take to return its revision when a watch starts."""
 
 
 class EtcdStore(SharedStore[EtcdEndpoints]):
@@ -49,7 +49,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         if access.password and not access.user:
             raise ValueError("etcd needs a user for the password: add backend-username")
         self._commits = CommitTasks()
-        self._watches: set[_WatchProgress] = set()
+        self._watches: set[WatchProgress] = set()
         self._newest_revision = 0
         """The newest revision in any response from etcd."""
 
@@ -93,7 +93,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         return [entry for part in parts for entry in part]
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
-        first, end = _prefix_range(prefix)
+        first, end = prefix_range(prefix)
         request = rpc.RangeRequest(key=max(first, after.encode() + b"\0"), range_end=end, limit=limit)
         response = await self._read_range(self._require_open(), request)
         return Page(tuple(map(_to_entry, response.kvs)), response.header.revision, response.more)
@@ -105,17 +105,17 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
 
     async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
         endpoints = self._require_open()
-        watch = _WatchProgress(prefix, revision)
+        watch = WatchProgress(prefix, revision)
         retry = WatchRetry(self._access.resume_timeout, watch.closing)
         self._watches.add(watch)
         try:
             while True:
                 try:
-                    async with aclosing(_stream_changes(endpoints, watch, self._access.timeout)) as stream:
+                    async with aclosing(stream_changes(endpoints, watch, self._access.timeout)) as stream:
                         async for events in stream:
                             retry.reset()
-                            if events:
-                                yield events
+                            async for batch in cooperatively(split_into_batches(events)):
+                                yield batch
                 except contract.StoreUnavailableError as error:
                     await retry.wait_after(error)
         finally:
@@ -234,100 +234,6 @@ def create(options: contract.StoreOptions) -> contract.Store:
     return EtcdStore(options.access)
 
 
-class _WatchProgress:
-    """Tracks how far a watch has read, and how far it must read before the store may close."""
-
-    def __init__(self, prefix: str, revision: int) -> None:
-        self.prefix = prefix
-        self.position = revision
-        self.last: StoreEvent | None = None
-        """The newest change read."""
-        self.closing = asyncio.Event()
-        self.caught_up = asyncio.Event()
-        self.caught_up.set()
-        self._required_revision = revision
-
-    def require(self, revision: int) -> None:
-        """Don't let the store close before the watch has read `revision`."""
-        if revision > max(self._required_revision, self.position):
-            self._required_revision = revision
-            self.caught_up.clear()
-
-    def advance(self, revision: int) -> None:
-        """Record that the watch has read everything up to `revision`."""
-        self.position = revision
-        if revision >= self._required_revision:
-            self.caught_up.set()
-
-
-async def _stream_changes(
-    endpoints: EtcdEndpoints, watch: _WatchProgress, seconds: float
-) -> AsyncGenerator[list[StoreEvent], None]:
-    """Yield the changes after `watch.position`. The first list is empty and confirms that etcd has started the watch
-    within `seconds`. Raises CompactedError, and StoreUnavailableError when the connection breaks."""
-    connection = await endpoints.connection()
-    call = connection.open_watch()
-    try:
-        with raise_if_closed():
-            response = await _start_watch(call, watch, seconds)
-            # A resumed watch receives its last event again. If that event differs, etcd's history has been replaced.
-            expected_event = watch.last if watch.last and watch.last.revision == watch.position else None
-            while response is not None:
-                if response.compact_revision:
-                    raise contract.CompactedError(f"changes after revision {watch.position} are no longer kept")
-                if response.canceled:
-                    endpoints.fail_over(connection, f"it ended a watch: {response.cancel_reason}")
-                    raise contract.StoreUnavailableError(f"etcd ended a watch: {response.cancel_reason}")
-                if response.created and response.header.revision < watch.position:
-                    await _check_not_restored(connection, watch.position)
-                events = list(map(_to_event, response.events))
-                if events and expected_event is not None:
-                    if expected_event not in events:
-                        reason = f"it has a different revision {watch.position}"
-                        raise contract.CompactedError(f"etcd was restored from a backup: {reason}")
-                    expected_event = None
-                events = [event for event in events if event.revision > watch.position]
-                if events:
-                    watch.last = events[-1]
-                    watch.advance(events[-1].revision)
-                elif not (response.created or response.events):  # a progress notice
-                    watch.advance(max(watch.position, response.header.revision))
-                yield events
-                response = await anext(aiter(call), None)
-        endpoints.fail_over(connection, "it ended a watch")
-        raise contract.StoreUnavailableError("etcd ended a watch")
-    except TimeoutError:
-        reason = f"it did not start a watch within {seconds:g} s"
-        endpoints.fail_over(connection, reason)
-        raise contract.StoreUnavailableError(f"etcd at {connection.endpoint} can't be used: {reason}") from None
-    except rpc.AioRpcError as error:
-        endpoints.fail_over(connection, describe_error(error))
-        raise contract.StoreUnavailableError(describe_error(error)) from error
-    finally:
-        connection.watches.discard(call)
-        call.cancel()
-
-
-async def _start_watch(call: rpc.WatchCall, watch: _WatchProgress, seconds: float) -> rpc.WatchResponse | None:
-    """Ask for the changes after `watch.position` and return etcd's first answer. Raises TimeoutError after `seconds`:
-    grpc never finishes a write whose call was cancelled before it had sent its metadata."""
-    first, end = _prefix_range(watch.prefix)
-    # Start at the position itself: etcd then rejects the watch if it has compacted anything later. If it started one
-    # revision later, etcd would silently skip a key whose deletion was that revision and is compacted.
-    start = max(watch.position, 1)
-    request = rpc.WatchCreateRequest(key=first, range_end=end, start_revision=start, progress_notify=True)
-    async with asyncio.timeout(seconds):
-        await call.write(rpc.WatchRequest(create_request=request))
-        return await anext(aiter(call), None)
-
-
-async def _check_not_restored(connection: EtcdConnection, position: int) -> None:
-    """Raise CompactedError if the whole cluster is behind `position`. A single member may just lag."""
-    response = await connection.probe(REVISION_CHECK_TIMEOUT_SECONDS)
-    if response.header.revision < position:
-        raise contract.CompactedError(f"etcd was restored from a backup: revision {position} is gone")
-
-
 def _build_transaction(guards: Sequence[Guard], operations: Sequence[Operation]) -> rpc.TxnRequest:
     """Build a commit's transaction. If a guard doesn't hold, etcd responds with the revisions of all guarded keys."""
     keys = [guard.key.encode() for guard in guards]
@@ -349,17 +255,5 @@ def _encode_operation(operation: Operation) -> dict[str, dict[str, bytes]]:
     return {"request_delete_range": {"key": key}}
 
 
-def _prefix_range(prefix: str) -> tuple[bytes, bytes]:
-    """Return the first key with this prefix and the first key after all of them, as etcd expects. The last byte of the
-    prefix can always grow, because UTF-8 never uses the largest byte."""
-    start = prefix.encode()
-    return (start, start[:-1] + bytes([start[-1] + 1])) if start else (b"\0", b"\0")
-
-
 def _to_entry(found: rpc.KeyValue) -> StoreEntry:
     return StoreEntry(found.key.decode(), found.value, found.mod_revision)
-
-
-def _to_event(event: rpc.Event) -> StoreEvent:
-    pair = event.kv
-    return StoreEvent(pair.key.decode(), pair.value if event.type == rpc.Event.PUT else None, pair.mod_revision)

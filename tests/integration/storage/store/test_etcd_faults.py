@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterator
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, aclosing
 from typing import TYPE_CHECKING
 
 import pytest
@@ -59,6 +59,21 @@ def connected(*machines: str, timeout: float = CALM) -> AbstractAsyncContextMana
 def hasty(members: Sequence[Etcd]) -> AbstractAsyncContextManager[Store]:
     """Connect with a short time limit, so the store soon moves on to the next member."""
     return connected(*(member.address for member in members), timeout=2.0)
+
+
+async def test_a_slow_reader_gets_its_backlog_in_batches_of_whole_commits(etcd: Etcd) -> None:
+    async with connected(etcd.address) as store, aclosing(store.watch("k/", 0)) as watch:
+        await store.commit([], [Put("k/first", b"")])
+        await anext(watch)
+        commits = [[Put(f"k/{number}/{part}", b"") for part in range(7)] for number in range(300)]
+        revisions = [await store.commit([], operations) for operations in commits]
+        batches: list[Sequence[StoreEvent]] = []
+        while not batches or batches[-1][-1].revision < revisions[-1]:
+            batches.append(await anext(watch))
+            await asyncio.sleep(0.01)  # This stands for the other work of a busy server.
+    assert [event.key for batch in batches for event in batch] == [put.key for puts in commits for put in puts]
+    assert all(len(batch) % 7 == 0 and len(batch) < 310 for batch in batches)
+    assert len(batches) < 50
 
 
 class TestCompaction:
