@@ -159,9 +159,9 @@ _JOB_EVENTS: Final = frozenset({"job", "execution", "trigger", "backfill"})
 _DEFAULT_EVENTS: Final = frozenset(EVENT_NAMES).difference(_OPT_IN_EVENTS)
 _OVERVIEW_INTERVAL_SECONDS: Final = 1.0
 _MAX_SHARE_OF_TIME: Final = 0.2
-"""The mirror waits while events are sent. Beyond this share of the time, those about jobs are sent later, in slices."""
-_BURST_SECONDS: Final = 0.5
-"""The share of this much time can be used at once."""
+"""The share of the server's time in which `job` events may hold up the mirror. Further events are sent by a task."""
+_BURST_SECONDS: Final = 0.25
+"""The period over which that share is averaged, so that a few changes at once are still sent without delay."""
 
 
 def _join_repeated(request: Request, name: str) -> str:
@@ -199,7 +199,7 @@ class EventRoutes(ContextResource, tag="cluster"):
         self._delayed: dict[str, list[RecordChange]] = {}
         """The changes that wait to be sent, by job. The events about one job keep their order."""
         self._busy_until = 0.0
-        """The time (monotonic) up to which the share for sending is used up."""
+        """The monotonic time at which the `job` events that were sent so far no longer exceed `_MAX_SHARE_OF_TIME`."""
         self._delayed_task: asyncio.Task[None] | None = None
         self._mirror.subscribe(self._on_change)
 
@@ -295,9 +295,9 @@ class EventRoutes(ContextResource, tag="cluster"):
         if change.name in self._mirror.compiler.pending_jobs or self._busy_until > now + _BURST_SECONDS:
             self._delayed[change.name] = [change]
             return
-        begun = time.thread_time()
         self._send(change)
-        self._busy_until = max(self._busy_until, now) + (time.thread_time() - begun) / _MAX_SHARE_OF_TIME
+        # Waiting for a processor counts, too. Otherwise a server that gets little time would never reach the limit.
+        self._busy_until = max(self._busy_until, now) + (time.monotonic() - now) / _MAX_SHARE_OF_TIME
 
     async def _send_delayed(self) -> None:
         while self._delayed:
