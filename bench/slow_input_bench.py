@@ -7,7 +7,7 @@ open. An idle server comes first, for comparison. With words, only the kinds who
 The exit code is 1 if a run was over 1 s late.
 
 With --cluster, a follower among three servers gets the inputs, so the leader has not seen them before they are stored.
-The leader is stopped before the inputs and after them, to show what they add to the time that an election takes.
+The leader is stopped before the inputs, and again during the edits of many jobs, to show what they add to an election.
 """
 
 from __future__ import annotations
@@ -141,7 +141,8 @@ def job_inputs() -> Iterator[tuple[str, list[Request]]]:
 
 
 def bulk_inputs() -> Iterator[tuple[str, list[Request]]]:
-    yield "apply: 60 MB of small values", [dry_run([0] * 3_900_000), dry_run([[]] * 20_000_000)]
+    lists = ([0] * 3_900_000, [{}] * 1_900_000, ["ab"] * 990_000, [[]] * 20_000_000)
+    yield "apply: 60 MB of small values", [*map(dry_run, lists), dry_run(dict.fromkeys(range(3_900_000)))]
     yield "apply: many jobs", [dry_run([job(f"job-{number}") for number in range(20_000)])]
     loop = [job(f"job-{number}", parent_job=f"job-{(number + 1) % 20_000}") for number in range(20_000)]
     yield "apply: a loop of parents", [dry_run(loop)]
@@ -183,6 +184,11 @@ def stored_inputs() -> Iterator[tuple[str, list[Request]]]:
     yield "apply: 200 slow schedules", [send("POST /apply", {"jobs": jobs}), Request("GET", "/v1/jobs")]
     stored = send("POST /apply", {"jobs": [job(f"stored-{number}") for number in range(2000)]})
     yield "searches for jobs", [stored, Request("GET", f"/v1/search?search={'e+' * 4000}")]
+    yield "apply: edits of 2,000 jobs", [many_edits()]
+
+
+def many_edits() -> Request:
+    return send("POST /apply", {"jobs": [job(f"stored-{number}", displayname=NUMBER) for number in range(2000)]})
 
 
 def keep_sending(running: Server, requests: list[Request], until: float) -> set[int]:
@@ -248,8 +254,20 @@ def measure_election(running: Cluster, when: str) -> None:
     begun = time.time()
     leader.stop()
     late = worst_lateness(running.wait_for_leader(), begun)
-    print(f"{f'an election {when} the inputs':34} {late * 1000:6.0f} ms late", flush=True)
+    print(f"{f'an election {when}':34} {late * 1000:6.0f} ms late", flush=True)
     running.start()
+
+
+def measure_election_during_edits(running: Cluster, given: argparse.Namespace) -> None:
+    """Every server has a dashboard's stream open, because a busy server falls behind the store most easily."""
+    receiver = running.follower()
+    for server in running.servers:
+        threading.Thread(target=follow_events, args=[server], daemon=True).start()
+    with ThreadPoolExecutor(1) as threads:
+        sender = threads.submit(keep_sending, receiver, [many_edits()], time.time() + 2 * given.seconds)
+        time.sleep(given.seconds)
+        measure_election(running, "during many edits")
+    sender.result()
 
 
 def main() -> int:
@@ -264,9 +282,9 @@ def main() -> int:
         with prepared("own") as (servers, _):
             servers.start()
             servers.any().call("POST", "/v1/jobs", probe)
-            measure_election(servers, "before")
+            measure_election(servers, "before the inputs")
             worst = measure_inputs(servers.follower(), servers.wait_for_leader(), given)
-            measure_election(servers, "after")
+            measure_election_during_edits(servers, given)
     else:
         with agent("--log-level=error") as running:
             running.call("POST", "/v1/jobs", probe)
