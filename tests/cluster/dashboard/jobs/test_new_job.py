@@ -92,6 +92,24 @@ def test_tags_that_say_more_stay_as_they_are(dashboard: Dashboard) -> None:
     assert server.call("GET", "/v1/jobs/two-servers")["tags"] == tags
 
 
+def test_the_form_sets_the_limits_of_a_command(dashboard: Dashboard) -> None:
+    browser = dashboard.browser
+    limits = {"cpu_limit": "0.5", "max_processes": "20", "nice": "5", "ulimits": "nofile=100:200,core=0"}
+    dashboard.open("/new")
+    browser.fill("#field-name", "limited")
+    browser.fill("#field-executor_config-command", "date")
+    browser.click("summary", "Command options")
+    for option, text in (limits | {"nice": "low"}).items():
+        browser.fill(f"#field-executor_config-{option}", text)
+    browser.click("button", "Create")
+    shows_error(browser, "executor_config.nice", "from -20 to 19")
+    browser.fill("#field-executor_config-nice", limits["nice"])
+    browser.click("button", "Create")
+    browser.shows("limited was created.")
+    browser.refused(400)
+    assert dashboard.server.call("GET", "/v1/jobs/limited")["executor_config"].items() >= limits.items()
+
+
 def test_all_errors_are_shown_at_once_and_unfold_their_sections(dashboard: Dashboard) -> None:
     browser = dashboard.browser
     dashboard.open("/new")

@@ -26,6 +26,7 @@ const rowsOf = (changes) => Object.entries(changes).flatMap(([field, { old, new:
 const WORDS = {
   displayname: 'title', timezone: 'time zone', tags: 'node tags', depends_on: 'parents', parent_job: 'parent', catchup: 'catch-up', notify: 'notifications',
   disabled: 'whether it is enabled', expected: 'expected duration', env: 'environment', cwd: 'working directory', su: 'user', mem_limit: 'memory limit', url: 'URL',
+  cpu_limit: 'processor limit', max_processes: 'process limit', nice: 'nice value',
 };
 const AND = new Intl.ListFormat('en-GB');
 
