@@ -141,7 +141,7 @@ def job_inputs() -> Iterator[tuple[str, list[Request]]]:
 
 
 def bulk_inputs() -> Iterator[tuple[str, list[Request]]]:
-    lists = ([0] * 3_900_000, [{}] * 1_900_000, ["ab"] * 990_000, [[]] * 20_000_000)
+    lists = ([0] * 3_900_000, [{}] * 1_900_000, ["ab"] * 490_000, [[]] * 20_000_000)
     yield "apply: 60 MB of small values", [*map(dry_run, lists), dry_run(dict.fromkeys(range(3_900_000)))]
     yield "apply: many jobs", [dry_run([job(f"job-{number}") for number in range(20_000)])]
     loop = [job(f"job-{number}", parent_job=f"job-{(number + 1) % 20_000}") for number in range(20_000)]

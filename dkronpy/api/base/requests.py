@@ -130,7 +130,7 @@ class _SkippedObject(msgspec.Struct, gc=False):
 
 
 _Pieces: TypeAlias = list[msgspec.Raw] | dict[_Key, msgspec.Raw] | str
-_MAX_UNCOUNTED_VALUES: Final = 1_000_000
+_MAX_UNCOUNTED_VALUES: Final = 500_000
 """The entries of a list with more values are counted before the list is split."""
 BULK_THREAD: Final = DaemonThreadPool("large requests")
 """One thread is enough for work in Python, and each further one would take turns away from the loop."""

@@ -49,7 +49,7 @@ async def test_a_backup_may_have_large_values() -> None:
     [
         (zeros(4_000_001), 413, "4,000,000 values"),
         (zeros(200_001), 413, "200,000 entries"),
-        (zeros(1_000_001), 413, "may only contain objects"),
+        (zeros(500_001), 413, "may only contain objects"),
         (b"[%b{}]" % (b"{}," * 600_000), 413, "200,000 entries"),
         (b'{%b"a":0}' % (b'"a":0,' * 200_000), 413, "200,000 entries"),
         (b"[%b]" % zeros(100_001), 413, "100,000 values"),
