@@ -26,6 +26,8 @@ from tests.support.waiting import assert_soon
 pytestmark = pytest.mark.needs("etcd")
 
 WRITERS = 4
+EDITS_PER_JOB = 20
+"""After this many edits, a job stays disabled and a new one follows: the store keeps only a job's last 100 runs."""
 NOTED = SECOND
 """How long (ns) after its answer a change may at most be noted by the leader, on an idle machine."""
 
@@ -156,13 +158,13 @@ def edit_and_judge(cluster: Cluster, leaders: Leaders, seed: int, noted: int) ->
             edits = 0
             enabled: dict[str, bool] = {}
             while leaders.changes < 3 or edits < least // WRITERS:
-                name = f"edit-{writer}-{edits % jobs}"
+                name = f"edit-{writer}-{edits // (EDITS_PER_JOB * jobs)}-{edits % jobs}"
                 enabled[name] = not enabled.get(name, False)
                 body = job(name, edits, rng.choice(["* * * * * *", "@every 1s"]), cluster.note, not enabled[name])
                 change(rng, "POST", "/v1/jobs", body, name)
                 edits += 1
                 time.sleep(rng.random() * 0.1)
-            for name in sorted(enabled):
+            for name in sorted(filter(enabled.get, enabled)):
                 change(rng, "PATCH", f"/v1/jobs/{name}", {"disabled": True}, name)
             return edits
 
@@ -172,6 +174,12 @@ def edit_and_judge(cluster: Cluster, leaders: Leaders, seed: int, noted: int) ->
     until_ = int(time.time()) + 1
     assert not cluster.disagreements(since, until_)
     ran = Counter((name, second) for name, second, _, _ in cluster.lines(since, until_) if name in changes)
+    # A run that was sent to a killed server waits for its return, and is skipped if its job is disabled meanwhile.
+    skipped = {
+        (run["job_name"], parse_rfc3339(run["fire_time"]) // SECOND)
+        for run in cluster.any().executions("status=skipped")
+        if run["reason"] == "disabled" and run["node_name"]
+    }
     owed = Counter[int | None]()
     wrong: list[str] = []
     for name, written in changes.items():
@@ -179,7 +187,7 @@ def edit_and_judge(cluster: Cluster, leaders: Leaders, seed: int, noted: int) ->
         # A fire that the change removes may also still run until the leader has seen the change.
         history = [(first, last if enabled else last + lag, enabled) for first, last, enabled in written]
         for second in range(since, until_):
-            runs = expected_runs(history, second * SECOND)
+            runs = 0 if (name, second) in skipped else expected_runs(history, second * SECOND)
             owed[runs] += 1
             if (runs is not None and ran[name, second] != runs) or ran[name, second] > 1:
                 wrong.append(f"{name} at {second}: owed {runs}, ran {ran[name, second]}")
