@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 import subprocess
 from collections.abc import Callable, Generator
+from datetime import UTC, datetime
 
 import pytest
 from selenium.webdriver.common.action_chains import ActionChains
@@ -137,7 +138,8 @@ def test_the_period_is_dragged_on_the_chart_and_kept_by_the_navigation(dashboard
 
 def test_ticks_are_round_and_do_not_overlap(dashboard: Dashboard, server: Server) -> None:
     browser, (agent, page) = dashboard.browser, server
-    agent.job("nightly", "true", schedule="0 0 3 * * *")
+    # Shortly before a fire, the axis of the next runs has a tick for each minute or two.
+    agent.job("nightly", "true", schedule=f"0 0 {(datetime.now(UTC).hour + 12) % 24} * * *", timezone="UTC")
     overlaps = """
         return [...document.querySelectorAll('.ticks')].flatMap((axis) => {
           const seen = [...axis.children].filter((one) => one.checkVisibility());
