@@ -2,6 +2,6 @@
 
 from __future__ import annotations
 
-from dkronpy.agent.agent import run
+from dkronpy.agent.main import run
 
 __all__ = ["run"]

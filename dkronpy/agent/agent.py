@@ -1,18 +1,17 @@
 """The agent, the main process of a node. It joins the cluster by gossip, serves the RPC port, and passes jobs to the
-*runner*, a separate process. On a server it also runs the components in `server/`, such as the store and the API."""
+*runner*, a separate process. `server/agent.py` adds what a server has, such as the store and the API."""
 
 from __future__ import annotations
 
 import asyncio
-import gc
 import logging
 import os
 import signal
-import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
+from typing import Any, ClassVar
 
 from aiohttp import ClientSession, web
 
@@ -20,90 +19,45 @@ from dkronpy import __version__
 from dkronpy.agent import leaving, startup
 from dkronpy.agent.diagnostics import CLOSED_PORTS_WARNING, NodeDiagnostics
 from dkronpy.agent.executors import ExecutorScanner
-from dkronpy.agent.features import FEATURES
 from dkronpy.agent.listening import NodeCertificates, listen
-from dkronpy.agent.loop import AgentLoop
-from dkronpy.agent.server.context import ServerContext
-from dkronpy.agent.server.server import Server
-from dkronpy.agent.status import NodeHealthMonitor, SystemdNotifier, log_cluster, log_node
-from dkronpy.api.app import MAINTENANCE_KEY
-from dkronpy.api.base.context import ClusterKeyring, Services
-from dkronpy.api.cluster.monitoring import metrics_app
-from dkronpy.api.cluster.waiting import waiting_app
+from dkronpy.agent.run_log import log_node
+from dkronpy.agent.status import NodeHealthMonitor, SystemdNotifier
 from dkronpy.cluster.config import LoadedSettings, Settings, SettingsError, apply_reloadable, diff_settings
 from dkronpy.cluster.election import clocks
 from dkronpy.cluster.gossip.codec.messages import GossipAddress
 from dkronpy.cluster.gossip.context import GossipError, NameTakenError
 from dkronpy.cluster.gossip.gossip import Gossip, GossipSettings
 from dkronpy.cluster.gossip.profile import PROFILES
-from dkronpy.cluster.metrics import Metrics, statsd
-from dkronpy.cluster.metrics.gauges import DiskGauges
 from dkronpy.cluster.node import fault_rpc, leader_session
 from dkronpy.cluster.node.cluster_fence import ClusterFence
 from dkronpy.cluster.node.local_status import LocalStatus, serve_status
 from dkronpy.cluster.node.node import Node
 from dkronpy.cluster.node.reachability import Reachability
-from dkronpy.cluster.replication.data_directory import Membership, ReplicationError
-from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.cluster.rpc import tls as rpc
-from dkronpy.cluster.rpc.dialer import Dialer, open_session
-from dkronpy.core.model import cluster_zone
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.model.nodes import store_id
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
-from dkronpy.core.model.nodes.member import Member, Peer
-from dkronpy.core.schedule import ScheduleError, local_zone
+from dkronpy.core.model.nodes.member import Member
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.system import delegation
-from dkronpy.runner.system.capabilities import disable_inheritance
-from dkronpy.storage.catalog.mirror import ForeignValueError
 from dkronpy.util import logs
 from dkronpy.util.garbage import freeze_and_enable_gc
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import flatten_exceptions, start_critical_task
 from dkronpy.util.threads import DaemonThreadPool
+from dkronpy.util.tls.pem import BadCertificateError
 
 log = logging.getLogger(__name__)
 
-HANDOVER_TIMEOUT_SECONDS = 5.0
-"""How long a stopping leader may take to commit its last decisions and to see another server lead."""
 LEAVE_TIMEOUT_SECONDS = 3.0
-MAX_READY_DELAY_SECONDS = 10.0
-"""After this time, a server that waits for other servers reports to systemd that it has started. Otherwise, a script
-that starts the servers one after another would hang."""
+WATCHDOG_INTERVAL_SECONDS = 1.0
 
-
-def run(loaded: LoadedSettings, *, reload: Callable[[], LoadedSettings], had_sighup: Callable[[], bool]) -> int:
-    """Run the node until TERM, INT or `leave` stops it, and return the exit code. `reload` reads the configuration
-    again, for HUP. `had_sighup` says whether a HUP came before the node could handle it."""
-    settings = loaded.settings
-    disable_inheritance()  # capabilities belong to a thread, so this must come before any other thread starts
-    logs.configure(settings.log_level, settings.log_format, settings.node_name)
-    for warning in loaded.warnings:
-        log.warning("%s", warning)
-    gc.disable()  # speeds up loading; it is enabled again once the node is ready
-    # The threads of the store and the history work in short steps between system calls. By default, each step could
-    # wait 5 ms for the interpreter.
-    sys.setswitchinterval(0.0005)
-    startup.reset_signals()
-    try:
-        startup.check_working_directory(settings)
-        with asyncio.Runner(loop_factory=AgentLoop) as runner:
-            return runner.run(_run(settings, reload, had_sighup))
-    except StartError as error:
-        log.critical("%s", error)
-        return 1
-
-
-async def _run(settings: Settings, reload: Callable[[], LoadedSettings], had_sighup: Callable[[], bool]) -> int:
-    async with AsyncExitStack() as stack:
-        agent = Agent(settings, reload, had_sighup, await stack.enter_async_context(open_session()))
-        await agent.start(stack)
-        return await agent.serve()
+BackgroundTask = Callable[[], Coroutine[Any, Any, object]]
 
 
 @dataclass(eq=False, repr=False)
 class Agent:
-    """Starts and stops the components of one node. It also implements the API's view of the cluster."""
+    """Starts and stops the components of a worker node."""
 
     settings: Settings
     reload: Callable[[], LoadedSettings]
@@ -111,19 +65,19 @@ class Agent:
     session: ClientSession
     """Makes the connections to other nodes."""
 
+    _EXPLAINED_ERRORS: ClassVar[tuple[type[Exception], ...]] = (StartError, NameTakenError)
+    """The errors whose message says how to fix them. They stop the node without a traceback."""
+
     def __post_init__(self) -> None:
         settings = self.settings
         self._systemd = SystemdNotifier(os.environ)
         self._stop = asyncio.Event()
         self._reload_requested = asyncio.Event()
         self._leaving = False
-        self._certificates = NodeCertificates(settings)
-        sinks = startup.create_statsd_sinks(settings)
-        self._metrics = Metrics(settings.metrics_quantiles, dsari_names=settings.metrics_dsari_names, sinks=sinks)
-        self._metrics.issues.set_function(lambda: len(self._health.issues))
-        for gauge in (DiskGauges(settings.data_dir), *self._certificates.gauges()):
-            self._metrics.registry.register(gauge)
-        self._members_event = asyncio.Event()
+        try:
+            self._certificates = self._load_certificates()
+        except BadCertificateError as error:
+            raise StartError(str(error)) from error
         self._limits = NO_LIMITS
         """Which users, executors and commands this node allows. `start` reads them from the settings."""
         self._node = Node(
@@ -149,89 +103,35 @@ class Agent:
         self._gossip = Gossip(gossip_settings, on_change=self._on_members_changed, on_event=self._on_gossip_event)
         self._fence = ClusterFence(settings.data_dir / "cluster.id", self._nodes, self._publish_tags)
         """Keeps a worker node from obeying the leader of another cluster. A server checks against its own store."""
-        self._server: Server | None = None
-        self._status_tasks: set[asyncio.Task[None]] = set()
-        """The tasks that log the status. The event loop only keeps weak references to tasks."""
         self._reachability = Reachability(
             settings.node_name, self._gossip, self._nodes, lambda: bool(self._node.session), self.is_stopping
         )
         self._diagnostics = NodeDiagnostics(self._node, self._certificates, settings.data_dir, self._reachability)
         self._diagnostics.hints = startup.advise_on_loopback(settings, in_container=startup.is_in_container())
-        self._is_ready = False
-        if settings.server:
-            context = ServerContext(
-                settings.node_name,
-                lambda: self.settings,
-                self._node,
-                self._nodes,
-                self.members,
-                self._members_event,
-                self._metrics,
-                self._gossip,
-                self._publish_tags,
-                Dialer(self.session, self._certificates.rpc),
-                self._diagnostics,
-                FEATURES,
-            )
-            self._server = Server(context)
-        self._features = [] if self._server is None else self._server.features
-        awaited = tuple if self._server is None else self._server.list_waiting_components
-        self._health = NodeHealthMonitor(self._diagnostics.faults, awaited)
-        self._replication = None if self._server is None else self._server.replication
+        self._health = NodeHealthMonitor(self._diagnostics.faults, self._list_waiting_components)
 
-    # ---- the cluster, for the API
-
-    def members(self) -> Sequence[Member]:
-        """Return every known member, including those that are not dkronpy nodes."""
-        members = self._reachability.with_steady_status(self._gossip.members())
-        return members if self._server is None else self._server.add_limits(members)
+    def _load_certificates(self) -> NodeCertificates:
+        """Raises BadCertificateError."""
+        return NodeCertificates(self.settings)
 
     def _nodes(self) -> Sequence[Member]:
         """Return the members that run jobs. Other programs that speak Serf's gossip protocol can be members, too."""
         return [m for m in self._gossip.members() if "dkron_version" in m.tags and "rpc_addr" in m.tags]
 
-    def leader(self) -> str | None:
-        return None if self._server is None else self._server.leader()
-
-    def is_leader(self) -> bool:
-        return self._server is not None and self._server.is_leader()
-
-    def peers(self) -> Sequence[Peer]:
-        return [] if self._server is None else self._server.candidacy.peers()
-
-    def store_members(self) -> tuple[Membership, ClusterView | None]:
-        replication = self._replication
-        return (Membership(), None) if replication is None else (replication.context.membership, replication.view())
-
-    async def remove(self, name: str) -> None:
-        if self._replication is not None:
-            await self._replication.remove(name)
-        self._gossip.force_leave(name)
-
-    def keyring(self) -> ClusterKeyring | None:
-        return None if self.settings.encrypt is None else self._gossip
-
-    async def wait_for_key_removal(self) -> Sequence[str]:
-        return [] if self._replication is None else await self._replication.wait_for_key_removal()
-
     def _on_members_changed(self) -> None:
-        self._members_event.set()
-        if self._replication is not None:
-            self._replication.context.wake()
+        """React to a change of the members. A worker has nothing to do."""
 
     def _on_gossip_event(self, event: str, payload: bytes) -> None:
-        for feature in self._features:
-            feature.handle_gossip_event(event, payload)
+        """Handle an event. Only the features of servers use them."""
+
+    def _list_waiting_components(self) -> tuple[str, ...]:
+        """Return the components whose faults are expected at the moment."""
+        return ()
 
     async def leave(self) -> None:
         """Leave the cluster for good and stop."""
         self._leaving = True
         self._stop.set()
-
-    async def dismiss(self, node: Member) -> None:
-        async with open_session() as session:
-            dialer = Dialer(session, self._certificates.rpc)
-            await leaving.request_leave(dialer, self.settings.node_name, self._gossip.keys, node)
 
     def is_stopping(self) -> bool:
         return self._stop.is_set()
@@ -243,23 +143,11 @@ class Agent:
         settings = self.settings
         for hint in self._diagnostics.hints:
             log.warning("%s", hint)
-        for sink in self._metrics.sinks:
-            stack.callback(sink.close)
         startup.create_private_directory(settings.data_dir)
         stack.callback(startup.lock_data_directory(settings.data_dir).close)
         stack.enter_context(delegation.claim_cgroup())
         log.info("%s", delegation.describe_enforcement())
-        ports = [(settings.bind_host, settings.rpc_port, "RPC (rpc-port)")]
-        if self._server is not None:
-            try:
-                log.info("this server's time zone is %s", local_zone())
-            except ScheduleError as error:
-                raise StartError(str(error)) from error
-            ports.append((settings.http_host, settings.http_port, "HTTP (http-addr)"))
-            if settings.metrics_addr is not None:
-                ports.append((settings.metrics_addr.host, settings.metrics_addr.port, "metrics (metrics-addr)"))
-        for host, port, purpose in ports:
-            startup.check_port(host, port, purpose)
+        self._check_machine()
         self._limits = await startup.read_limits(settings)
         await self._executors.scan_at_start()
         self._node.set_executors(self._executors.third_party)
@@ -269,16 +157,21 @@ class Agent:
             raise StartError(f"{error}; choose another --bind-addr if it is taken") from error
         stack.callback(self._gossip.close)
         with startup.explain_write_errors(settings.data_dir):
-            if self._server is None:
-                self._fence.load()
-            self._publish_tags()
-            if self._server is not None:
-                await self._server.open(stack)
+            await self._open_cluster_data(stack)
             try:
                 await self._node.open()
             except (RunnerError, OSError) as error:
                 raise StartError(f"the node can't start its runner in {settings.data_dir}: {error}") from error
         stack.push_async_callback(self._node.close)
+
+    def _check_machine(self) -> None:
+        """Raise StartError if this machine can't run the node, for example because a port is taken."""
+        startup.check_port(self.settings.bind_host, self.settings.rpc_port, "RPC (rpc-port)")
+
+    async def _open_cluster_data(self, stack: AsyncExitStack) -> None:
+        """Open what this node stores about its cluster."""
+        self._fence.load()
+        self._publish_tags()
 
     async def serve(self) -> int:
         """Run until stopped. Return the exit code: 0 after a requested stop, 1 if a part failed."""
@@ -300,7 +193,7 @@ class Agent:
                     await self._announce_leaving()
                 for task in tasks:
                     task.cancel()
-        except* (StartError, ForeignValueError, ReplicationError, NameTakenError) as errors:
+        except* self._EXPLAINED_ERRORS as errors:
             for error in flatten_exceptions(errors):
                 log.critical("%s", error)
             failed = True
@@ -312,16 +205,13 @@ class Agent:
         log.info("stopped")
         return 0
 
+    def _list_background_tasks(self) -> list[BackgroundTask]:
+        parts = [self._gossip.run, self._node.run, self._executors.run, self._health.run, self._feed_watchdog]
+        parts += [self._reload_when_asked, *self._certificates.background_tasks()]
+        return [*parts, *self._diagnostics.background_tasks]
+
     def _start_background_tasks(self, group: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
-        parts = [self._gossip.run, self._node.run, self._executors.run, self._health.run, self._monitor_event_loop]
-        parts += [self._reload_when_asked, *self._certificates.background_tasks(), *self._diagnostics.background_tasks]
-        if self._server is not None:
-            parts += self._server.background_tasks()
-        if self._replication is not None:
-            parts.append(self._replication.run)
-        tasks = [start_critical_task(group, part(), part.__qualname__) for part in parts]
-        reporting = statsd.report_periodically(self._metrics.sinks, self._metrics.registry)
-        tasks.append(start_critical_task(group, reporting, "statsd"))
+        tasks = [start_critical_task(group, part(), part.__qualname__) for part in self._list_background_tasks()]
         joining = startup.join_cluster(self._gossip, self.settings)
         return [*tasks, start_critical_task(group, joining, "join", may_end=lambda: True)]
 
@@ -329,63 +219,17 @@ class Agent:
         settings = self.settings
         await listen(listeners, self._build_rpc_app(), settings.bind_host, settings.rpc_port, self._certificates.rpc)
         listeners.callback((await serve_status(self._local_status)).close)
-        if self._server is None:
-            freeze_and_enable_gc()
-            log.info("dkron %s runs jobs", __version__)
-            await self._wait_until_stopped()
-        else:
-            await self._serve_cluster(self._server, group, listeners)
-            if self._replication is not None:
-                await self._replication.prepare_to_stop(permanently=self._leaving)
+        await self._work(group, listeners)
         self._node.detach(self._node.session)
         await self._node.end_executions()
 
-    async def _serve_cluster(self, server: Server, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
-        settings = self.settings
-        services = server.build_services(self, lambda: self._health.issues, self._diagnostics.warnings)
-        if not await self._wait_for_store(server, services, group):
-            self._systemd.notify_stopping()
-            return
+    async def _work(self, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
+        """Become ready, and return when the node may stop."""
         freeze_and_enable_gc()
-        leading = start_critical_task(group, server.candidacy.run(), "leading", may_end=self._stop.is_set)
-        api = server.build_api(services)
-        await listen(listeners, api, settings.http_host, settings.http_port, self._certificates.api)
-        if (address := settings.metrics_addr) is not None:
-            metrics = metrics_app(self._metrics, jobs=settings.metrics_addr_jobs)
-            await listen(listeners, metrics, address.host, address.port)
-        url = f"{settings.http_scheme}://{settings.http_addr}"
-        log.info("dkron %s serves %s, data in %s", __version__, url, settings.data_dir)
-        maintenance = start_critical_task(group, api[MAINTENANCE_KEY].run(), "the owners of links")
+        log.info("dkron %s runs jobs", __version__)
         await self._wait_until_stopped()
-        maintenance.cancel()
-        server.candidacy.stop()
-        done, _ = await asyncio.wait([leading], timeout=HANDOVER_TIMEOUT_SECONDS)
-        if not done:
-            log.warning("could not hand over the lead within %.0f s", HANDOVER_TIMEOUT_SECONDS)
-            leading.cancel()
-
-    async def _wait_for_store(self, server: Server, services: Services, group: asyncio.TaskGroup) -> bool:
-        """Wait until the server is ready, and return false if it is stopped first. While it waits for other servers, a
-        temporary application on the HTTP port tells callers why."""
-        ready = group.create_task(server.wait_until_ready(), name="load")
-        ready_or_stop = [ready, group.create_task(self._stop.wait(), name="stop")]
-        needs_peers = group.create_task(server.wait_until_peers_needed(), name="others")
-        await asyncio.wait([*ready_or_stop, needs_peers], return_when=asyncio.FIRST_COMPLETED)
-        async with AsyncExitStack() as temporary:
-            # `cancel` returns false for a task that has already finished.
-            if not needs_peers.cancel():
-                app = waiting_app(
-                    lambda: "; ".join([server.describe_wait(), *self._diagnostics.network_warnings()]), services
-                )
-                await listen(temporary, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
-                await asyncio.wait(ready_or_stop, timeout=MAX_READY_DELAY_SECONDS, return_when=asyncio.FIRST_COMPLETED)
-                if not ready.done():
-                    self._systemd.notify_ready()
-            await asyncio.wait(ready_or_stop, return_when=asyncio.FIRST_COMPLETED)
-        return not ready.cancel() and ready.exception() is None
 
     async def _wait_until_stopped(self) -> None:
-        self._is_ready = True
         self._systemd.notify_ready()
         await self._stop.wait()
         self._systemd.notify_stopping()
@@ -398,23 +242,22 @@ class Agent:
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
         app.router.add_get(fault_rpc.PATH, fault_rpc.handler(name, keys, self._diagnostics.report))
         app.router.add_get(leaving.PATH, leaving.handler(name, keys, self.leave))
-        if self._server is not None:
-            for path, handler in self._server.rpc_handlers().items():
-                app.router.add_get(path, handler)
         return app
 
     # ---- the cluster
 
-    def _local_status(self) -> LocalStatus:
+    def _list_issues(self) -> list[str]:
         issues = [fault for faults in self._diagnostics.faults().values() for fault in faults]
-        if self._server is not None and not self._is_ready:
-            issues = [self._server.describe_wait()]
-        elif not any(node.is_server and node.is_alive for node in self._nodes()):
+        if not any(node.is_server and node.is_alive for node in self._nodes()):
             issues.append("this node sees no server: --retry-join must name one that runs")
         elif not self._node.session:
             issues.append("no leader has connected to this node: if this lasts, run dkron status on a server")
         elif self._reachability.is_checking():
             issues.append("the servers have not tried this node's ports yet")
+        return issues
+
+    def _local_status(self) -> LocalStatus:
+        issues = self._list_issues()
         if len(self._nodes()) == 1:
             issues += self._gossip.join_errors
         closed = self._reachability.problems()
@@ -424,19 +267,18 @@ class Agent:
 
     def _admit_leader(self, store: store_id.StoreId) -> str | None:
         """Return why this node rejects a leader that uses this store, or None to accept the leader."""
-        if self._server is None:
-            return self._fence.admit(store)
-        if self._replication is None:
-            return "the node is a server with an outside store"
-        return self._replication.why_reject_leader(store)
+        return self._fence.admit(store)
+
+    def _store_id(self) -> store_id.StoreId | None:
+        return self._fence.store_id
+
+    def _build_tags(self) -> dict[str, str]:
+        return startup.build_tags(self.settings, self._executors.advertised_names)
 
     def _publish_tags(self) -> None:
         """Publish this node's tags by gossip. They include its executors and the id of its cluster's store."""
-        tags = startup.build_tags(self.settings, self._executors.advertised_names)
-        if self._server is not None:
-            tags = startup.add_tag_if_fits(tags, cluster_zone.TIMEZONE_TAG, local_zone())
-        store = self._fence.store_id if self._replication is None else self._replication.store_id
-        if store is not None:
+        tags = self._build_tags()
+        if (store := self._store_id()) is not None:
             tags = startup.add_tag_if_fits(tags, store_id.STORE_ID_TAG, str(store))
         if controllers := delegation.list_controllers():
             tags = startup.add_tag_if_fits(tags, delegation.CGROUP_TAG, "+".join(controllers))
@@ -472,19 +314,10 @@ class Agent:
 
     def _wake_features(self) -> None:
         """Handle USR1. Even a node without features needs this handler, or the signal would end its process."""
-        for feature in self._features:
-            feature.wake()
 
     def _log_status(self) -> None:
         """Handle QUIT."""
-        if self._server is None:
-            log_node(self._node.in_flight(), time.time_ns())
-        else:
-            task = asyncio.create_task(
-                log_cluster(self._server.mirror, self._server.job_json, time.time_ns()), name="status"
-            )
-            self._status_tasks.add(task)
-            task.add_done_callback(self._status_tasks.discard)
+        log_node(self._node.in_flight(), time.time_ns())
 
     async def _reload_when_asked(self) -> None:
         """Handle HUP, until cancelled."""
@@ -512,21 +345,10 @@ class Agent:
             self._node.detach(self._node.session)  # the leader reconnects, and only then learns the limits
         self._publish_tags()
         self._executors.request_scan()
-        for feature in self._features:
-            feature.reload()
         log.info("configuration read again; changed: %s", ", ".join(sorted(reloadable)) or "nothing")
 
     # ---- housekeeping
 
-    async def _monitor_event_loop(self) -> None:
-        """Report to systemd that the event loop works, measure its lag, and count this node's runs."""
-        loop = asyncio.get_running_loop()
-        while True:
-            max_lag = 0.0
-            for _ in range(10):
-                before = loop.time()
-                await asyncio.sleep(0.1)
-                max_lag = max(max_lag, loop.time() - before - 0.1)
-            self._systemd.notify_alive()
-            self._metrics.loop_lag.set(max_lag)
-            self._metrics.running.set(len(self._node.in_flight()))
+    async def _feed_watchdog(self) -> None:
+        """Report to systemd that the event loop works."""
+        await run_periodically(self._systemd.notify_alive, WATCHDOG_INTERVAL_SECONDS)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
+from dkronpy.agent.host_zone import HostZoneMonitor
 from dkronpy.agent.listening import NodeCertificates
 from dkronpy.agent.status import DiskMonitor
-from dkronpy.agent.zones import HostZoneMonitor
 from dkronpy.cluster.node.node import Node
 from dkronpy.cluster.node.reachability import Reachability
 from dkronpy.core.model.faults import Faults, HealthCheck, NodeCheck

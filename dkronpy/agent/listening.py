@@ -10,17 +10,14 @@ from typing import Any, Final
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from dkronpy.api.auth.origin import ApiTls
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.metrics.gauges import CertificateGauge
 from dkronpy.cluster.rpc import tls
 from dkronpy.cluster.rpc.tls import RpcTls
 from dkronpy.core.model.faults import StartError
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.requests import MAX_HEADER_BYTES
 from dkronpy.util.net.sockets import ALL_INTERFACES, bind_socket
-from dkronpy.util.tls.pem import BadCertificateError
-from dkronpy.util.tls.port import PortGuard, TlsPort, install_guard
+from dkronpy.util.tls.port import CertificateReloader, PortGuard, TlsPort, install_guard
 
 log = logging.getLogger(__name__)
 
@@ -71,37 +68,27 @@ async def listen(
 
 
 class NodeCertificates:
-    """A node's TLS for other nodes (`rpc`) and for API clients (`api`). Each is None if that port has no TLS."""
+    """A node's TLS for other nodes (`rpc`, which may be None), and on a server for API clients (`api`)."""
 
-    def __init__(self, settings: Settings) -> None:
-        """Raises StartError for files that can't be used."""
+    def __init__(self, settings: Settings, api: CertificateReloader[Any] | None = None) -> None:
+        """Raises BadCertificateError."""
         self.rpc: RpcTls | None = None
-        self.api: ApiTls | None = None
-        try:
-            if settings.rpc_cert_file and settings.rpc_key_file and settings.rpc_ca_file:
-                paths = (settings.rpc_cert_file, settings.rpc_key_file, settings.rpc_ca_file)
-                self.rpc = tls.load_rpc_tls(*paths, optional=settings.rpc_tls_optional)
-            if settings.server and settings.http_cert_file and settings.http_key_file:
-                self.api = ApiTls(settings.http_cert_file, settings.http_key_file, settings.http_client_ca_file)
-        except BadCertificateError as error:
-            raise StartError(str(error)) from error
-        self._configured = [certificate for certificate in (self.rpc, self.api) if certificate is not None]
-
-    def gauges(self) -> list[CertificateGauge]:
-        ports = {"rpc": self.rpc, "http": self.api}
-        return [CertificateGauge(port, used.seconds_left) for port, used in ports.items() if used is not None]
+        if settings.rpc_cert_file and settings.rpc_key_file and settings.rpc_ca_file:
+            paths = (settings.rpc_cert_file, settings.rpc_key_file, settings.rpc_ca_file)
+            self.rpc = tls.load_rpc_tls(*paths, optional=settings.rpc_tls_optional)
+        self.by_port = {port: used for port, used in (("rpc", self.rpc), ("http", api)) if used is not None}
 
     def faults(self) -> list[str]:
-        return [fault for certificate in self._configured for fault in certificate.faults()]
+        return [fault for certificate in self.by_port.values() for fault in certificate.faults()]
 
     def warnings(self) -> list[str]:
         """Return warnings about certificates that expire soon, and about an unfinished TLS setup."""
-        return [warning for certificate in self._configured for warning in certificate.warnings()]
+        return [warning for certificate in self.by_port.values() for warning in certificate.warnings()]
 
     def expiring(self) -> list[str]:
         """Return a warning for each certificate that expires soon."""
-        return [warning for certificate in self._configured for warning in certificate.expiry_warnings()]
+        return [warning for certificate in self.by_port.values() for warning in certificate.expiry_warnings()]
 
     def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
         """Return the tasks that reload renewed certificate files."""
-        return [certificate.watch for certificate in self._configured]
+        return [certificate.watch for certificate in self.by_port.values()]

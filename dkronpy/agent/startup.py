@@ -22,7 +22,6 @@ from dkronpy.cluster.discovery.providers import GossipEndpoint
 from dkronpy.cluster.discovery.search import ProviderSearch, announce
 from dkronpy.cluster.gossip.gossip import Gossip
 from dkronpy.cluster.gossip.serf.members import TagsError, encode_tags
-from dkronpy.cluster.metrics.statsd import Statsd
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED_BYTES, NodeLimits
 from dkronpy.core.model.nodes.member import EXECUTORS_TAG
@@ -291,8 +290,3 @@ async def _retry_join(gossip: Gossip, settings: Settings, interval: float) -> No
         if attempts == settings.retry_max:
             raise StartError(f"could not join any node in {attempts} attempts: check retry-join and the network")
         await asyncio.sleep(backoff.next_delay())
-
-
-def create_statsd_sinks(settings: Settings) -> list[Statsd]:
-    servers = ((settings.statsd_addr, None), (settings.dog_statsd_addr, settings.dog_statsd_tags))
-    return [Statsd(address.host, address.port, settings.node_name, tags) for address, tags in servers if address]

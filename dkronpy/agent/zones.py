@@ -1,4 +1,4 @@
-"""Watches the time zone of a node's host, and maintains the cluster's time zone, which is the default for jobs."""
+"""Maintains the cluster's time zone, which is the default for jobs."""
 
 from __future__ import annotations
 
@@ -6,60 +6,19 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
 from dkronpy.core.model.cluster_zone import TIMEZONE_TAG
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.schedule import ScheduleError, local_zone
+from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.zone_names import have_same_offsets, load_zone
-from dkronpy.core.schedule.zones import HOST_ZONE_FILES, read_host_zone
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
 from dkronpy.storage.store.contract import StoreError
-from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
 CHECK_INTERVAL_SECONDS: Final = 5.0
-
-
-class HostZoneMonitor:
-    """Reports when the host's time zone changes, because the node only reads it at its start."""
-
-    def __init__(self) -> None:
-        self.faults: list[str] = []
-        self._files: object = None
-        self._initial_zone: str | None = None
-
-    async def run(self) -> None:
-        await run_periodically(lambda: asyncio.to_thread(self.check), CHECK_INTERVAL_SECONDS)
-
-    def check(self) -> None:
-        """Compare the host's zone with its zone at the first check."""
-        # Finding the name of a copied /etc/localtime is slow, so it is only done when the files have changed.
-        files = [(path.resolve(), _read_if_exists(path)) for path in HOST_ZONE_FILES]
-        if files == self._files:
-            return
-        try:
-            name = read_host_zone()
-        except ScheduleError:
-            name = "a zone without a name"
-        self._files = files
-        self._initial_zone = self._initial_zone or name
-        if have_same_offsets(name, self._initial_zone):
-            self.faults = []
-            return
-        change = f"the host's time zone has changed from {self._initial_zone} to {name} since the agent started"
-        self.faults = [f"{change}: restart the agent, or change the zone back"]
-        log.warning("%s", self.faults[0])
-
-
-def _read_if_exists(path: Path) -> bytes | None:
-    try:
-        return path.read_bytes()
-    except OSError:  # usually the file doesn't exist
-        return None
 
 
 @dataclass

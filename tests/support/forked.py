@@ -34,7 +34,7 @@ from dkronpy.runner.shell import strip_own_settings
 
 ROOT = Path(__file__).resolve().parents[2]
 _IMPORTED = (
-    "dkronpy.agent",
+    "dkronpy.agent.server.agent",
     "dkronpy.storage.history.sqlite.history",
     "dkronpy.storage.history.store.history",
     "dkronpy.runner.__main__",

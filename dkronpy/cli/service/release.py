@@ -88,7 +88,7 @@ class ServiceRelease:
         python = self.folder / "bin/python"
         account = {} if self._layout.user else {"user": "dkron", "group": "dkron", "extra_groups": ()}
         try:
-            run_program(python, "-Ic", "import dkronpy.agent", **account)
+            run_program(python, "-Ic", "import dkronpy.agent.server.agent", **account)
         except PermissionError as error:
             fix = "install with a Python that all users can read, such as /usr/bin/python3"
             raise CommandError(f"the service's user can't run {python}, which is {python.resolve()}: {fix}") from error

@@ -21,8 +21,7 @@ from dkronpy.cluster.config.tokens import FileToken
 from dkronpy.cluster.config.values import OptionalPath, Switch
 from dkronpy.cluster.discovery.providers import ProviderLookup
 from dkronpy.core.model.nodes.limits import parse_allowed_command
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
-from dkronpy.core.values.units import DurationNs, format_duration, parse_duration, parse_size
+from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE, DurationNs, format_duration, parse_duration, parse_size
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4
 

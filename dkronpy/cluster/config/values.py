@@ -21,11 +21,17 @@ from dkronpy.cluster.config.addresses import HostPort, parse_address
 from dkronpy.cluster.config.go_template import parse_go_template
 from dkronpy.cluster.config.keys import did_you_mean
 from dkronpy.cluster.discovery.lines import is_provider_line, parse_line
-from dkronpy.core.model.retention import UNLIMITED_RUNS
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.options.processors import validate_syslog_address
 from dkronpy.core.values.scalars import as_bool
-from dkronpy.core.values.units import DurationNs, format_duration, format_size, parse_duration, parse_size
+from dkronpy.core.values.units import (
+    UNLIMITED_RUNS,
+    DurationNs,
+    format_duration,
+    format_size,
+    parse_duration,
+    parse_size,
+)
 from dkronpy.plugins.found import EXECUTORS, offered
 
 _INTEGER_PATTERN = re.compile(r"([0-9]{1,18})(?:\.0{1,2})?")

@@ -20,7 +20,6 @@ from dkronpy.cluster.gossip.context import RejectedError, UnreachableError
 from dkronpy.cluster.gossip.gossip import Gossip
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
-from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.net.sockets import probe_connection
 from dkronpy.util.periodic import run_periodically
@@ -33,6 +32,7 @@ CHECK_SPACING_SECONDS: Final = 0.2
 ROUNDS_PER_ROUTINE_CHECK: Final = 20
 """A node that sees no sign of trouble skips the other rounds."""
 PROBE_TIMEOUT_SECONDS: Final = 4.0
+_STAYING_STATUSES: Final = (MemberStatus.ALIVE, MemberStatus.FAILED)
 _TICK_SECONDS: Final = 1.0
 _ROUNDS_UNTIL_FORGOTTEN: Final = 4
 
@@ -154,7 +154,7 @@ class Reachability:
 
         def steady(member: Member) -> Member:
             report = self.others.closed.get(member.name, _ALL_OPEN)
-            if report.flaps and member.status in EXPECTED_STATUSES:
+            if report.flaps and member.status in _STAYING_STATUSES:
                 return member.with_status(MemberStatus.FAILED if report.blocks_runs else MemberStatus.ALIVE)
             return member
 
@@ -213,7 +213,7 @@ class Reachability:
     def _staying_nodes(self) -> dict[str, Member]:
         """Return this node and those that don't leave. A leaving node gossips on after it has closed its RPC port."""
         return {
-            node.name: node for node in self._nodes() if node.status in EXPECTED_STATUSES or node.name == self._name
+            node.name: node for node in self._nodes() if node.status in _STAYING_STATUSES or node.name == self._name
         }
 
     def _live_servers(self) -> list[str]:

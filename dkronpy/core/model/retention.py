@@ -14,12 +14,9 @@ from pydantic import Field, ValidatorFunctionWrapHandler, WithJsonSchema, WrapVa
 
 from dkronpy.core.values.document import Document, FormatWith
 from dkronpy.core.values.fields import Duration, Size
+from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE as UNLIMITED_AGE_OR_SIZE
+from dkronpy.core.values.units import UNLIMITED_RUNS as UNLIMITED_RUNS
 from dkronpy.core.values.units import format_duration, format_size
-
-UNLIMITED_AGE_OR_SIZE: Final = 1 << 62
-"""Stands for `none` as nanoseconds or bytes. Its sum with a time still fits into 64 bits."""
-UNLIMITED_RUNS: Final = 10**9
-"""Stands for `none` as a number of runs."""
 
 
 def _accept_none(no_limit: int) -> WrapValidator:

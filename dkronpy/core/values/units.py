@@ -17,6 +17,11 @@ MINUTE: Final[DurationNs] = 60 * SECOND
 HOUR: Final[DurationNs] = 60 * MINUTE
 DAY: Final[DurationNs] = 24 * HOUR
 
+UNLIMITED_AGE_OR_SIZE: Final = 1 << 62
+"""Stands for the limit `none` as nanoseconds or bytes. Its sum with a time still fits into 64 bits."""
+UNLIMITED_RUNS: Final = 10**9
+"""Stands for the limit `none` as a number of runs."""
+
 # ---- Durations as text: Go's format (``1h30m``, ``250ms``) with ``d`` for days of 24 hours, and what users write.
 
 _UNIT_NAMES: Final = {

@@ -7,7 +7,7 @@ import functools
 import tempfile
 from pathlib import Path
 
-from dkronpy.agent.agent import Agent
+from dkronpy.agent.server.agent import ServerAgent
 from dkronpy.cluster.config import Settings
 from dkronpy.features.feature import FeatureHost
 
@@ -25,4 +25,4 @@ def health_checks():
     """Return the checks of a server that is never started."""
     with tempfile.TemporaryDirectory() as folder:
         settings = Settings(server=True, node_name="s1", data_dir=Path(folder))
-        return Agent(settings, reload=None, had_sighup=None, session=None)._diagnostics.checks
+        return ServerAgent(settings, reload=None, had_sighup=None, session=None)._diagnostics.checks

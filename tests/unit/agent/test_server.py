@@ -10,8 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.agent.agent import Agent
 from dkronpy.agent.features import FEATURE_KINDS
+from dkronpy.agent.server.agent import ServerAgent
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.replication.data_directory import Membership, StoreStage
 from dkronpy.cluster.replication.rules import PeerStatus
@@ -32,7 +32,7 @@ class Waiting:
         """Seconds by which the clock is put forward."""
         self.store = MemoryStore()
         settings = Settings(node_name="s2", server=True, data_dir=folder)
-        self.server = Agent(settings, reload=None, had_sighup=None, session=None)._server
+        self.server = ServerAgent(settings, reload=None, had_sighup=None, session=None)._server
         assert self.server.replication is not None
         self.here = self.server.replication.context
         self.here.membership = Membership(StoreStage.MEMBER, "ours", era="era")

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent import zones
-from dkronpy.agent.zones import ClusterZoneKeeper, HostZoneMonitor
+from dkronpy.agent.host_zone import HostZoneMonitor
+from dkronpy.agent.zones import ClusterZoneKeeper
 from dkronpy.core.model.cluster_zone import TIMEZONE_TAG, ClusterZone
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.records import Epoch
@@ -99,8 +100,8 @@ async def test_a_server_that_lacks_the_zone_says_so(servers: Servers) -> None:
 def test_a_change_of_the_hosts_zone_is_a_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     files, host = (tmp_path / "localtime", tmp_path / "timezone"), HostZoneMonitor()
     monkeypatch.delenv("TZ", raising=False)
-    for module in ("agent", "core.schedule"):
-        monkeypatch.setattr(f"dkronpy.{module}.zones.HOST_ZONE_FILES", files)
+    for module in ("agent.host_zone", "core.schedule.zones"):
+        monkeypatch.setattr(f"dkronpy.{module}.HOST_ZONE_FILES", files)
 
     def faults_with(name: str) -> list[str]:
         files[0].write_bytes(resources.files("tzdata.zoneinfo").joinpath(name).read_bytes())

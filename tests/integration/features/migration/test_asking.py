@@ -234,7 +234,7 @@ async def test_a_wrong_answer(answer: bytes, why: str) -> None:
 
 
 def test_an_agent_loads_no_driver() -> None:
-    script = "import sys, dkronpy.agent.agent; print(*sys.modules)"
+    script = "import sys, dkronpy.agent.server.agent; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
     assert "dkronpy.features.migration.cutover.driver_client" in modules
     assert "dkronpy.features.migration.sources.contract" not in modules  # which every driver imports

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.agent import status
-from dkronpy.agent.status import log_cluster, log_node
+from dkronpy.agent import run_log
+from dkronpy.agent.run_log import log_node
+from dkronpy.agent.server.run_log import log_cluster
 from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionStatus
@@ -33,7 +34,7 @@ async def node(tmp_path: Path) -> AsyncIterator[ApiNode]:
 
 @pytest.fixture
 def logged(caplog: pytest.LogCaptureFixture) -> pytest.LogCaptureFixture:
-    caplog.set_level(logging.INFO, "dkronpy.agent.status")
+    caplog.set_level(logging.INFO, "dkronpy.agent")
     return caplog
 
 
@@ -81,7 +82,7 @@ async def test_the_log_has_runs_in_flight_waiting_ones_and_those_to_come(
 async def test_a_long_list_is_cut(
     node: ApiNode, logged: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(status, "MAX_LINES_PER_LIST", 2)
+    monkeypatch.setattr(run_log, "MAX_LINES_PER_LIST", 2)
     for number in range(5):
         await node.catalog.jobs.put(Job(f"job{number}", 0, schedule="@every 1h"), by="test")
     await node.catalog.controls.pause(reason="", by="test")

@@ -1,0 +1,20 @@
+"""Names the environment variables with which the leader describes a run to its process."""
+
+from __future__ import annotations
+
+from typing import Final
+
+CHAIN_TIME_VARIABLE: Final = "CHAIN_SCHEDULE_TIME"
+
+PREVIOUS_RUN_VARIABLES: Final = {
+    prefix: tuple(f"{prefix}_{name}" for name in ("RUN_ID", "SCHEDULE_TIME", "START_TIME", "STOP_TIME", "EXIT_CODE"))
+    for prefix in ("PREVIOUS", "PREVIOUS_GOOD", "PREVIOUS_BAD")
+}
+
+AUTOMATIC_VARIABLES: Final = frozenset[str]().union(
+    ("DKRON_JOB_NAME", "DKRON_EXECUTION_ID", "DKRON_FIRE_TIME", "DKRON_ATTEMPT", "DKRON_EPOCH", "ENV_JOB_NAME"),
+    ("JOB_NAME", "JOB_GROUP", "RUN_ID", "SCHEDULE_TIME", "CONCURRENCY_GROUP", "DSARI"),
+    ("TRIGGER_TYPE", "TRIGGER_KIND", "TRIGGER_BY", "TRIGGER_DESCRIPTION", "TRIGGER_DATA"),
+    *PREVIOUS_RUN_VARIABLES.values(),
+)
+"""Nodes that limit commands accept no other variables, so add a name here one release before it is set."""
