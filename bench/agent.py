@@ -71,6 +71,14 @@ def free_port() -> int:
         return probe.getsockname()[1]
 
 
+def unpacked(commit: str, folder: Path) -> Path:
+    """Return a new folder with the source of a commit."""
+    source = Path(tempfile.mkdtemp(dir=folder))
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True)
+    subprocess.run(["tar", "-x"], cwd=source, input=archive.stdout, check=True)
+    return source
+
+
 def spawn(data: Path, port: int, options: tuple[str, ...] = (), source: Path = ROOT) -> Agent:
     """Start an agent on this data directory, with the package in `source`. It may not answer yet."""
     arguments = ["-m", "dkronpy", "agent", "--server", f"--data-dir={data}", f"--http-addr=127.0.0.1:{port}"]
@@ -83,11 +91,10 @@ def wait_healthy(agent: Agent, seconds: float = 60) -> float:
     begun = time.monotonic()
     while time.monotonic() - begun < seconds:
         try:
-            if agent.call("GET", "/health")["leader"]:
-                return time.monotonic() - begun
+            agent.call("GET", "/v1/isleader")
+            return time.monotonic() - begun
         except (OSError, RuntimeError):
-            pass
-        time.sleep(0.02)
+            time.sleep(0.02)
     raise RuntimeError("the agent is not healthy")
 
 

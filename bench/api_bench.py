@@ -27,7 +27,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
-from agent import ROOT, Agent, agent, cpu_seconds, free_port, syncs_per_second
+from agent import ROOT, Agent, agent, cpu_seconds, free_port, syncs_per_second, unpacked
 
 from tests.support.waiting import until
 
@@ -85,14 +85,6 @@ def add_jobs(running: Agent) -> None:
             "executor_config": {"command": "date"},
         }
         running.call("POST", "/v1/jobs", job)
-
-
-def unpacked(commit: str, folder: Path) -> Path:
-    """Return a new folder with the source of a commit."""
-    source = Path(tempfile.mkdtemp(dir=folder))
-    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True)
-    subprocess.run(["tar", "-x"], cwd=source, input=archive.stdout, check=True)
-    return source
 
 
 def answers(port: int) -> bool:

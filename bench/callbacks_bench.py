@@ -1,0 +1,226 @@
+"""Measures one server whose jobs call a URL: calls a second, lateness, and processor time beside a bare aiohttp call.
+
+    python bench/callbacks_bench.py [--jobs 1000 4000 10000] [--every 5] [--against COMMIT] [--dkron PATH]
+    python bench/callbacks_bench.py --jobs 30000 --probes
+    python bench/callbacks_bench.py --jobs 100000 --burst --probes
+
+The jobs have the concurrency `forbid`, and are spread over the seconds of their period unless `--together` is given.
+With `--burst`, they all fire once, in the same second. `--probes` adds a few urgent jobs, a few with a high priority
+and a few ordinary ones, and prints how late they were. `--against` and `--dkron` measure another commit and Dkron's
+program in the same way. The receiver runs in this process, and its processor time only counts for the bare call.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Generator, Iterable, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from statistics import median
+
+import aiohttp
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from bench.agent import Agent, agent, free_port, unpacked, wait_healthy
+from bench.cluster import limit_time
+from bench.usage import bare_call_seconds, processes, processor_seconds, proportional_mb
+from tests.support.callbacks import Call, callback_job, receiving
+
+PROBES = {"urgent": {"notify": {"level": "urgent"}}, "priority": {"priority": 50}, "ordinary": {}}
+PROBE_PERIOD = 10
+"""Of each kind, one probe fires every second. A call is taken for the last fire of its probe before it."""
+SLOWEST_CREATION = 700
+"""A burst is planned for the time at which its jobs exist, if only so many are created each second."""
+BURST_PATIENCE = 20
+"""A burst is over when none of its calls has arrived for this many seconds."""
+
+
+@contextmanager
+def dkron(program: str) -> Generator[Agent]:
+    """Start a server of Dkron. When the block ends, kill it and its plugins, and delete its data."""
+    with tempfile.TemporaryDirectory(prefix="dkron-bench-") as folder:
+        port, gossip = free_port(), f"127.0.0.1:{free_port()}"
+        command = [program, "agent", "--server", "--bootstrap-expect=1", "--disable-usage-stats", "--log-level=error"]
+        command += [f"--data-dir={folder}", f"--http-addr=127.0.0.1:{port}", f"--rpc-port={free_port()}"]
+        command += [f"--bind-addr={gossip}", f"--advertise-addr={gossip}"]
+        process = subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL, start_new_session=True)
+        try:
+            running = Agent(process, Path(folder), port, ())
+            wait_healthy(running)
+            yield running
+        finally:
+            os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+
+
+async def create(server: Agent, jobs: Iterable[dict[str, object]]) -> None:
+    pending = iter(jobs)
+
+    async def post(session: aiohttp.ClientSession) -> None:
+        for job in pending:
+            async with session.post(f"http://127.0.0.1:{server.port}/v1/jobs", json=job) as response:
+                answer = await response.text()
+                if response.status >= 400:
+                    raise RuntimeError(f"the job {job['name']} was refused: {response.status} {answer}")
+
+    async with aiohttp.ClientSession() as session:
+        await asyncio.gather(*(post(session) for _ in range(16)))
+
+
+def percentile(values: Sequence[float], share: float) -> float:
+    return sorted(values)[min(len(values) - 1, int(share * len(values)))]
+
+
+@dataclass
+class Load:
+    """The jobs of one measurement."""
+
+    jobs: int
+    every: int
+    seconds: int
+    together: bool
+    burst: bool
+    probes: bool
+
+    def second_of(self, number: int) -> int:
+        """Return the second within the period at which the job with this number fires."""
+        return 0 if self.together else number % self.every
+
+
+class Measurement:
+    """One load on one server. The receiver adds to `calls`."""
+
+    def __init__(self, server: Agent, load: Load, url: str, calls: list[Call]) -> None:
+        self._server = server
+        self._load = load
+        self._url = url
+        self._calls = calls
+
+    def run(self) -> dict[str, float]:
+        """Create the jobs, watch them, and print the figures. Return each process's seconds for one call."""
+        start = self._create_jobs()
+        time.sleep(max(start - time.time(), 0))
+        before = processor_seconds(processes(self._server.process.pid, self._server.data))
+        self._wait(start)
+        end = time.time()
+        named = processes(self._server.process.pid, self._server.data)
+        used = processor_seconds(named) - before
+        calls = [call for call in self._calls if start <= call.at < end]
+        if not (own := [call for call in calls if call.job.startswith("job-")]):
+            raise RuntimeError("no call has arrived")
+        print(f"  {self._describe_burst(own, start) if self._load.burst else self._describe_rate(own, end - start)}")
+        print(f"  memory: {sum(map(proportional_mb, named)):.0f} MB")
+        if self._load.probes:
+            self._print_probes(calls, end - start)
+        return {name: seconds / len(calls) for name, seconds in used.most_common()}
+
+    def _create_jobs(self) -> int:
+        """Return the second at which the measurement begins."""
+        load = self._load
+        burst_at = int(time.time()) + load.jobs // SLOWEST_CREATION + 3
+
+        def job(number: int) -> dict[str, object]:
+            periodic = f"{load.second_of(number)}/{load.every} * * * * *"
+            schedule = time.strftime("%S %M %H * * *", time.gmtime(burst_at)) if load.burst else periodic
+            return callback_job(f"job-{number}", schedule, self._url) | {"concurrency": "forbid"}
+
+        probes = [
+            callback_job(f"{kind}-{second}", f"{second}/{PROBE_PERIOD} * * * * *", self._url) | fields
+            for kind, fields in (PROBES if load.probes else {}).items()
+            for second in range(PROBE_PERIOD)
+        ]
+        asyncio.run(create(self._server, [*probes, *map(job, range(load.jobs))]))
+        if load.burst and time.time() > burst_at - 1:
+            raise RuntimeError(f"fewer than {SLOWEST_CREATION} jobs were created each second")
+        return burst_at if load.burst else (int(time.time()) // load.every + 2) * load.every
+
+    def _wait(self, start: int) -> None:
+        if not self._load.burst:
+            time.sleep(max(start + self._load.seconds - time.time(), 0))
+            return
+        read = arrived = 0
+        last = time.time()
+        while arrived < self._load.jobs and time.time() < last + BURST_PATIENCE:
+            time.sleep(0.2)
+            new = self._calls[read:]
+            read += len(new)
+            if count := sum(call.job.startswith("job-") for call in new):
+                arrived += count
+                last = time.time()
+
+    def _describe_rate(self, calls: Sequence[Call], seconds: float) -> str:
+        load = self._load
+        wanted, got = load.jobs / load.every, len(calls) / seconds
+        if got < 0.97 * wanted:  # A call may then belong to any earlier fire.
+            return f"wanted {wanted:.0f}/s, got {got:.0f}/s"
+        late = [(call.at - load.second_of(int(call.job.removeprefix("job-")))) % load.every for call in calls]
+        lateness = f"late {percentile(late, 0.5):.2f} s (median), {percentile(late, 0.99):.2f} s (p99)"
+        return f"wanted {wanted:.0f}/s, got {got:.0f}/s, {lateness}"
+
+    def _describe_burst(self, calls: Sequence[Call], start: int) -> str:
+        seconds = calls[-1].at - start
+        jobs = len({call.job for call in calls})
+        return f"{len(calls)} calls of {jobs} jobs within {seconds:.1f} s: {len(calls) / seconds:.0f}/s"
+
+    def _print_probes(self, calls: Sequence[Call], seconds: float) -> None:
+        for kind in PROBES:
+            own = [call for call in calls if call.job.startswith(kind)]
+            late = [(call.at - int(call.job.removeprefix(f"{kind}-"))) % PROBE_PERIOD for call in own]
+            lateness = f", late {percentile(late, 0.5):.2f} s (median), {max(late):.2f} s (worst)" if late else ""
+            print(f"  {kind} probes: {len(own)} calls of about {seconds:.0f}{lateness}")
+
+
+def measure(start_server: Callable[[], AbstractContextManager[Agent]], load: Load) -> None:
+    """Print the figures of one server. The bare call is measured before and after, because machines vary."""
+    bare_calls = bare_call_seconds()
+    calls: list[Call] = []
+    with receiving(calls.append) as url, start_server() as server:
+        try:
+            each = Measurement(server, load, url, calls).run()
+        except (RuntimeError, TimeoutError, aiohttp.ClientError) as error:
+            print(f"  failed: {error!r}")
+            return
+    bare = median(bare_calls + bare_call_seconds())
+    parts = ", ".join(f"{name} {seconds * 1e6:.0f} µs = {seconds / bare:.1f}" for name, seconds in each.items())
+    total = sum(each.values())
+    print(f"  each call: {total * 1e6:.0f} µs = {total / bare:.1f} bare calls of {bare * 1e6:.0f} µs ({parts})")
+
+
+def main() -> None:
+    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options.add_argument("--jobs", type=int, nargs="+", default=[1000, 4000, 10000])
+    options.add_argument("--every", type=int, default=5, choices=[n for n in range(1, 31) if 60 % n == 0])
+    options.add_argument("--seconds", type=int, default=20, help="a multiple of --every")
+    options.add_argument("--together", action="store_true")
+    options.add_argument("--burst", action="store_true")
+    options.add_argument("--probes", action="store_true")
+    options.add_argument("--against", action="append", default=[], metavar="COMMIT")
+    options.add_argument("--dkron", metavar="PATH", help="Dkron's program")
+    options.add_argument("--limit", type=int, default=1200, help="seconds after which the program gives up")
+    given = options.parse_args()
+    if given.seconds % given.every:
+        options.error("--seconds must be a multiple of --every")
+    limit_time(given.limit)
+    with tempfile.TemporaryDirectory(prefix="dkron-bench-") as folder:
+        servers = {"dkronpy": agent}
+        servers |= {commit: partial(agent, source=unpacked(commit, Path(folder))) for commit in given.against}
+        servers |= {"Dkron": partial(dkron, given.dkron)} if given.dkron else {}
+        for jobs in given.jobs:
+            for name, start_server in servers.items():
+                print(f"{name}, {jobs:,} jobs", flush=True)
+                measure(start_server, Load(jobs, given.every, given.seconds, given.together, given.burst, given.probes))
+                sys.stdout.flush()
+
+
+if __name__ == "__main__":
+    main()

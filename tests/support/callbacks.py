@@ -1,0 +1,64 @@
+"""A receiver for the calls of `http` jobs that is cheap enough for thousands of calls a second."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from tests.support.loop_thread import loop_thread
+from tests.support.processes import HOST
+
+_ANSWER = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
+
+
+class Call(NamedTuple):
+    """A request without a body, and the time in seconds at which it arrived."""
+
+    head: bytes
+    at: float
+
+    @property
+    def job(self) -> str:
+        """The request's path, in which jobs send their name."""
+        return self.head.split(b" ", 2)[1][1:].decode()
+
+    def header(self, name: str) -> str:
+        fields = (line.partition(": ") for line in self.head.decode().split("\r\n")[1:])
+        return next(value for key, _, value in fields if key.lower() == name)
+
+
+class Answering(asyncio.Protocol):
+    """Answers each request of a connection with two bytes."""
+
+    def __init__(self, on_call: Callable[[Call], None]) -> None:
+        self._on_call = on_call
+        self._rest = b""
+
+    def connection_made(self, transport) -> None:
+        self._transport = transport
+
+    def data_received(self, data: bytes) -> None:
+        *heads, self._rest = (self._rest + data).split(b"\r\n\r\n")
+        for head in heads:
+            self._on_call(Call(head, time.time()))
+            self._transport.write(_ANSWER)
+
+
+@contextmanager
+def receiving(on_call: Callable[[Call], None]) -> Generator[str]:
+    """Receive calls in a thread until the block ends. Yield the receiver's URL."""
+
+    async def listen() -> asyncio.Server:
+        return await asyncio.get_running_loop().create_server(lambda: Answering(on_call), HOST, 0, backlog=8192)
+
+    with loop_thread() as thread:
+        yield f"http://{HOST}:{thread.run(listen()).sockets[0].getsockname()[1]}"
+
+
+def callback_job(name: str, schedule: str, url: str) -> dict[str, object]:
+    """Return a job that calls the receiver at `url` with its name. Dkron takes it, too."""
+    options = {"method": "GET", "url": f"{url}/{name}", "expectCode": "200", "timeout": "10"}
+    return {"name": name, "schedule": schedule, "timezone": "UTC", "executor": "http", "executor_config": options}
