@@ -1,4 +1,4 @@
-"""Reports a node's state: to the health endpoint, to systemd, and to the log on SIGQUIT."""
+"""Reports a node's state: to the health endpoint and to systemd."""
 
 from __future__ import annotations
 
@@ -6,20 +6,11 @@ import asyncio
 import logging
 import os
 import socket
-from collections import Counter
-from collections.abc import Callable, Collection, MutableMapping, Sequence
+from collections.abc import Callable, Collection, MutableMapping
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
-from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.core.model.faults import Faults
-from dkronpy.core.model.nodes.messages import ExecutionStatus
-from dkronpy.core.model.records import DEFAULT_GROUP_SLOTS
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger, execution_id
-from dkronpy.core.model.runs.explanation import explain_reason
-from dkronpy.core.values.times import format_rfc3339
-from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs, format_approximate_duration
-from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.threads import DaemonThreadPool
 
@@ -135,74 +126,3 @@ class SystemdNotifier:
                 sock.sendto(state.encode(), socket.MSG_DONTWAIT, address)
         except OSError as error:
             log.warning("can't notify systemd of %s at %s: %s", state, self._address, error)
-
-
-# ---- The status that SIGQUIT logs: running, queued and upcoming runs.
-
-MAX_LINES_PER_LIST: Final = 50
-_Item = TypeVar("_Item")
-
-
-async def log_cluster(mirror: Mirror, jobs: JobJsonCache, now: TimeNs) -> None:
-    """Log the running, queued and upcoming runs of the whole cluster, from `mirror`, the server's copy of the store."""
-    if mirror.fault is not None:
-        log.warning("%s: what follows may be out of date", mirror.fault)
-    runs = sorted(mirror.in_flight(), key=lambda run: (run.started or run.decided, run.key))
-    active = [run for run in runs if run.state is not ExecutionState.QUEUED]
-    waiting = [run for run in runs if run.state is ExecutionState.QUEUED]
-    upcoming = [(time, job, Trigger.SCHEDULE) for time, job in await jobs.upcoming()]
-    upcoming += [(trigger.value.at, job, trigger.value.kind) for (job, _), trigger in mirror.triggers.items()]
-    paused = "; all scheduling is paused" if mirror.pause is not None and mirror.pause.value.is_active else ""
-    log.info("%d in flight, %d waiting, %d to come%s", len(active), len(waiting), len(upcoming), paused)
-
-    # A run takes one slot of its concurrency group, even if it has executions on several nodes.
-    used = Counter({(run.job, run.group): run.concurrency_group for run in active}.values())
-
-    def describe_slots(run: Execution) -> str:
-        if not (name := run.concurrency_group):
-            return ""
-        group = mirror.concurrency_groups.get(name)
-        slots = DEFAULT_GROUP_SLOTS if group is None else group.value.max
-        return f"; {used[name]} of {slots} places in {name} are taken"
-
-    _log_items(active, lambda run: (run.job, run.id, f"{_describe_progress(run, now)}{describe_slots(run)}"))
-    _log_items(waiting, lambda run: (run.job, run.id, _describe_wait(run, now)))
-    _log_items(sorted(upcoming), lambda run: (run[1], "", f"next run ({run[2]}) {_format_time(run[0], now)}"))
-
-
-def log_node(running: Sequence[ExecutionStatus], now: TimeNs) -> None:
-    """Log the executions on this node. A worker node knows nothing of the other nodes' runs."""
-    log.info("%d in flight on this node", len(running))
-
-    def describe(run: ExecutionStatus) -> tuple[str, str, str]:
-        text = "starting" if run.started is None else f"running {_format_time(run.started, now)}"
-        return run.key[0], execution_id(*run.key[1:]), text
-
-    _log_items(sorted(running, key=lambda run: (run.started or now, run.key)), describe)
-
-
-def _log_items(items: Sequence[_Item], describe: Callable[[_Item], tuple[str, str, str]]) -> None:
-    """Log a line for each of the first items. `describe` returns an item's (job, execution id, text)."""
-    for job, execution, text in map(describe, items[:MAX_LINES_PER_LIST]):
-        log.info("%s", text, extra={"job": job} | ({"execution": execution} if execution else {}))
-    if len(items) > MAX_LINES_PER_LIST:
-        log.info("and %d more", len(items) - MAX_LINES_PER_LIST)
-
-
-def _describe_progress(run: Execution, now: TimeNs) -> str:
-    if run.started is None:
-        return f"starting on {run.node}"
-    return f"running on {run.node} {_format_time(run.started, now)}"
-
-
-def _describe_wait(run: Execution, now: TimeNs) -> str:
-    if run.is_waiting:
-        return f"waiting {_format_time(run.decided, now)}: {explain_reason(run)}"
-    return f"attempt {run.attempt} on {run.node} {_format_time(run.not_before, now)}"
-
-
-def _format_time(time: TimeNs, now: TimeNs) -> str:
-    """Return a time and its distance: `since 2026-11-21T07:00:00Z (5m)`, `at 2026-11-21T07:10:00Z (in 5m)`."""
-    shown = format_rfc3339(time - time % MILLISECOND)
-    span = format_approximate_duration(abs(time - now) / SECOND)
-    return f"at {shown} (in {span})" if time > now else f"since {shown} ({span})"
