@@ -42,6 +42,14 @@ _LIST_SQL = """\
 SELECT NULL, NULL, revision FROM meta
 UNION ALL SELECT * FROM (SELECT key, value, revision FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?)
 """
+_REVISIONS_SQL = "SELECT group_concat(column1 || ' ' || revision, ' ') FROM (VALUES {}) CROSS JOIN kv ON key = column2"
+_REPLACE_SQL = "INSERT OR REPLACE INTO kv VALUES {}"
+"""Moves changed rows to the end of the table. Records that change together, such as the states of jobs with the same
+schedule, then share pages, so that a commit writes fewer of those."""
+_UPDATE_SQL = (
+    "INSERT INTO kv VALUES {} ON CONFLICT (key) DO UPDATE SET value = excluded.value, revision = excluded.revision"
+)
+"""Leaves changed rows in place, which needs no new pages on a full disk."""
 
 
 class SqliteStore(Store):
@@ -203,7 +211,7 @@ class _WriterThread(threading.Thread):
         self._committing = False
         try:
             low_on_space = is_low_on_space(self._path)
-            published = self._apply(batch)
+            published = self._apply(batch, in_place=low_on_space or not may_retry)
         except Exception as error:  # any error must reach the waiting callers
             if not isinstance(error, sqlite3.Error | OSError):
                 log.exception("the store %s can't be written", self._path)
@@ -248,7 +256,7 @@ class _WriterThread(threading.Thread):
             return False
         return busy == 0
 
-    def _apply(self, batch: Sequence[_QueuedCommit]) -> Sequence[tuple[StoreEvent, ...]]:
+    def _apply(self, batch: Sequence[_QueuedCommit], *, in_place: bool) -> Sequence[tuple[StoreEvent, ...]]:
         """Write one transaction: read the revisions that matter, decide each commit in the state that the earlier ones
         left, and write each key's final value."""
         self._db.execute("BEGIN IMMEDIATE")
@@ -272,7 +280,7 @@ class _WriterThread(threading.Thread):
                 published.append(events)
             commit.outcome = newest
         if final:
-            self._write_events(final.values(), newest)
+            self._write_events(final.values(), newest, in_place=in_place)
         self._committing = True
         self._db.execute("COMMIT")
         self._revision = newest
@@ -281,18 +289,18 @@ class _WriterThread(threading.Thread):
     def _read_revisions(self, keys: Iterable[str]) -> dict[str, int]:
         revisions: dict[str, int] = {}
         for chunk in _chunks([*keys]):
-            statement = f"SELECT key, revision FROM kv WHERE key IN ({','.join('?' * len(chunk))})"
-            revisions.update(self._db.execute(statement, chunk).fetchall())
+            # The result is a single row, because each row would release the interpreter lock.
+            wanted = ",".join([f"({index},?)" for index in range(len(chunk))])
+            (found,) = self._db.execute(_REVISIONS_SQL.format(wanted), chunk).fetchone()
+            numbers = [*map(int, (found or "").split())]
+            revisions.update(zip(map(chunk.__getitem__, numbers[::2]), numbers[1::2], strict=True))
         return revisions
 
-    def _write_events(self, events: Collection[StoreEvent], newest: int) -> None:
+    def _write_events(self, events: Collection[StoreEvent], newest: int, *, in_place: bool) -> None:
         for chunk in _chunks([event for event in events if event.value is not None]):
             rows = ",".join(["(?,?,?)"] * len(chunk))
-            self._db.execute(
-                f"INSERT INTO kv VALUES {rows} "
-                "ON CONFLICT (key) DO UPDATE SET value = excluded.value, revision = excluded.revision",
-                [field for event in chunk for field in (event.key, event.value, event.revision)],
-            )
+            fields = [field for event in chunk for field in (event.key, event.value, event.revision)]
+            self._db.execute((_UPDATE_SQL if in_place else _REPLACE_SQL).format(rows), fields)
         for chunk in _chunks([event.key for event in events if event.value is None]):
             self._db.execute(f"DELETE FROM kv WHERE key IN ({','.join('?' * len(chunk))})", chunk)
         self._db.execute("UPDATE meta SET revision = ?", (newest,))
