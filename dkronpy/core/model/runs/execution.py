@@ -222,6 +222,8 @@ class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The nodes on which a shadow would have run."""
     otherwise: str = ""
     """The reason why a shadow would not have run anyway."""
+    behind: str = ""
+    """What limited the cluster while it was behind: `nodes`, `leader`, `store` or `history`. A late run has it, too."""
 
 
 class TriggerOrigin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
