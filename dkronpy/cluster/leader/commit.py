@@ -14,7 +14,7 @@ from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.store import contract
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
+from dkronpy.storage.store.contract import CursorMove, Delete, Guard, Operation, Put, Store
 from dkronpy.util.backoff import Backoff
 
 FIRST_RETRY_SECONDS = 0.05
@@ -106,5 +106,5 @@ def step_to_operations(step: Step, keys: Keys) -> list[Operation]:
     for (kind, id), other in step.records.items():
         change(keys.kinds[kind].key(id), other)
     if step.cursor is not None:
-        change(keys.cursor(), step.cursor)
+        operations.append(CursorMove(keys.cursor(), encode(step.cursor)))
     return operations

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Collection, Container, Iterable, Sequence
+from itertools import islice
 
 from msgspec.structs import replace
 
@@ -52,6 +53,8 @@ def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             _apply_result(scheduler, step, report, now)
         else:
             postponed.append(report)
+            if step.is_closed:
+                break
     inbox.ended.extendleft(reversed(postponed))
     while inbox.lost and step.has_room(4, scheduler.runs.of_execution(inbox.lost[0][0])):
         key, error = inbox.lost.popleft()
@@ -59,9 +62,18 @@ def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if execution is not None and not execution.state.is_final:
             lost = mark_lost(execution, now, error, job_is_check=_is_check(scheduler, execution))
             end_execution(scheduler, step, lost, now)
-    due = [key for key, report in inbox.started.items() if report.at + START_REPORT_DELAY_NS <= now]
-    for key in due:
+    _apply_starts(scheduler, step, now)
+
+
+def _apply_starts(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Mark the executions as running that have not ended soon after their start."""
+    inbox = scheduler.inbox
+    # A step has no room for more, and a search through thousands of waiting starts would slow every step down.
+    due = (key for key, report in inbox.started.items() if report.at + START_REPORT_DELAY_NS <= now)
+    for key in list(islice(due, step.max_changes + MAX_POSTPONED_RESULTS)):
         if not step.has_room(1, scheduler.runs.of_execution(key)):
+            if step.is_closed:
+                break
             continue
         report = inbox.started.pop(key)
         execution = scheduler.runs.execution(key)

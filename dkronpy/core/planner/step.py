@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
+from collections.abc import MutableMapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -101,11 +102,18 @@ class Decision(msgspec.Struct, frozen=True):
 MAX_STEP_BYTES: Final = 60_000
 """A step with this many bytes takes no further decision. One decision adds at most a large run, the states of its job
 and its dependents, and a few small records. So every step fits into the 350 kB that every store accepts."""
+_BYTES_PER_CHANGE: Final = 1000
+"""A store that accepts more changes than others also accepts this many more bytes for each."""
 _KEY_BYTES: Final = 150
 """A generous estimate of the size of a key in the store."""
 
 _EMPTY_STATE: Final = JobState()
 _encode: Final = msgspec.json.Encoder().encode
+
+
+def max_step_bytes(max_changes: int) -> int:
+    """Return the size at which a step is full, for a store that takes this number of changes."""
+    return max(MAX_STEP_BYTES, _BYTES_PER_CHANGE * max_changes)
 
 
 class PendingDispatch(msgspec.Struct, frozen=True, gc=False):
@@ -154,7 +162,7 @@ class Step:
     _sizes: dict[object, int] = field(default_factory=dict)
     """The bytes of the records, by key."""
     _size: int = 0
-    _filled_by: object = None
+    _filled_by: Any = None
     """The key of the record with which the step reached `max_bytes`."""
 
     @property
@@ -176,6 +184,12 @@ class Step:
             return False
         filled = self._size + _KEY_BYTES * count >= self.max_bytes
         return not filled or (run is not None and (run.job, run.group) == self._filled_by)
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether the step has no room for any result, not even for a further one of the run that has filled it."""
+        run = self._runs.get(self._filled_by)
+        return not self.has_room(4) and (run is None or run.is_complete)
 
     def put_run(self, run: Run) -> None:
         """Mark the run as changed. Its record is made in `finalize`, so it includes later changes."""
@@ -215,7 +229,7 @@ class Step:
         if self._filled_by is None and self._size >= self.max_bytes:
             self._filled_by = key
 
-    def set_state(self, states: dict[str, JobState], name: str, state: JobState) -> None:
+    def set_state(self, states: MutableMapping[str, JobState], name: str, state: JobState) -> None:
         """Change the job's state both in the scheduler's `states` and in this step."""
         self.former_states.setdefault(name, states.get(name, _EMPTY_STATE))
         states[name] = state

@@ -21,6 +21,7 @@ MAX_COMMIT_PARTS = 60
 MAX_COMMIT_BYTES = 350_000
 """The total size of keys and values in one commit that every store accepts. A request to Consul may have 512 kB, and
 base64 makes the values in it a third larger."""
+_BYTES_PER_EXTRA_PART = 1000
 
 
 class StoreError(Exception):
@@ -95,6 +96,11 @@ class LeaseRenewal(Put, frozen=True, gc=False):
     """The put that renews the leader's lease. A store that queues commits lets this commit skip the queue."""
 
 
+class CursorMove(Put, frozen=True, gc=False):
+    """The last put of the leader's step. A store that accepts more parts than others also accepts more bytes in such a
+    commit. Other commits have the same limit everywhere, so that their records can be restored to any store."""
+
+
 class Delete(msgspec.Struct, frozen=True, gc=False):
     """Deleting an absent key is not an error and changes nothing."""
 
@@ -117,10 +123,13 @@ def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_par
     keys = [operation.key for operation in operations]
     size = len("".join([*keys, *[guard.key for guard in guards]]).encode())
     size += sum([len(operation.value) for operation in operations if isinstance(operation, Put)])
-    if size > MAX_COMMIT_BYTES:
+    max_bytes = MAX_COMMIT_BYTES
+    if operations and isinstance(operations[-1], CursorMove):
+        max_bytes += _BYTES_PER_EXTRA_PART * (max_parts - MAX_COMMIT_PARTS)
+    if size > max_bytes:
         largest = max((o for o in operations if isinstance(o, Put)), key=lambda put: len(put.value), default=None)
         detail = "" if largest is None else f", {len(largest.value)} of them in {largest.key}"
-        raise CommitTooLargeError(f"a commit may have at most {MAX_COMMIT_BYTES} bytes; this one has {size}{detail}")
+        raise CommitTooLargeError(f"a commit may have at most {max_bytes} bytes; this one has {size}{detail}")
     if len(set(keys)) != len(keys):
         raise ValueError("a commit names a key twice")
 

@@ -12,11 +12,13 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from dkronpy.core.planner.step import MAX_STEP_BYTES, max_step_bytes
 from dkronpy.storage.store.contract import (
     MAX_COMMIT_BYTES,
     MAX_COMMIT_PARTS,
     CommitTooLargeError,
     CompactedError,
+    CursorMove,
     Delete,
     Guard,
     Put,
@@ -191,6 +193,12 @@ class TestCommit:
         revision = await store.commit([Guard("absent", 0)], [Put(key, b"x" * size) for key in keys])
         page = await store.list("key")
         assert [(e.key, len(e.value), e.revision) for e in page.entries] == [(key, size, revision) for key in keys]
+
+    async def test_accepts_the_largest_step(self, store: Store) -> None:
+        keys = [f"key{n:03}" for n in range(store.max_parts - 3)]
+        size = (MAX_COMMIT_BYTES - MAX_STEP_BYTES + max_step_bytes(len(keys))) // len(keys) - 7
+        await store.commit([], [*(Put(key, b"x" * size) for key in keys), CursorMove("cursor", b"")])
+        assert [len(entry.value) for entry in (await store.list("key")).entries] == [size] * len(keys)
 
     async def test_accepts_the_largest_value(self, store: Store) -> None:
         value = random.Random(1).randbytes(MAX_COMMIT_BYTES - 1)
