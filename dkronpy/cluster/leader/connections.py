@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final
+from functools import partial
+from typing import Final, Generic, TypeVar
 
 from aiohttp import ClientError
 from msgspec.structs import replace
@@ -99,6 +100,8 @@ MAX_NODE_FRAME_BYTES = 32 << 20
 CONNECT_TIMEOUT_SECONDS = 3.0
 """Without this limit, TCP would retry less and less often, and notice late that a node is back."""
 
+Message = TypeVar("Message")
+
 
 class RemoteSession:
     """A session with a node over the network."""
@@ -126,28 +129,37 @@ class LocalSession:
         self.ended = asyncio.Event()
         """Set when either end has ended the session."""
         self._node = node
-        self._loop = asyncio.get_running_loop()
-        self._receive = receive
+        self._to_node = _Mailbox(node.receive, self.ended)
         self._session = attach.session
-        node.attach(attach, self._from_node, self.ended.set)
+        node.attach(attach, _Mailbox(partial(receive, self), self.ended).put, self.ended.set)
 
     def send(self, message: ToNode) -> None:
-        self._loop.call_soon(self._to_node, message)
+        self._to_node.put(message)
 
     def close(self) -> None:
         self.ended.set()
         self._node.detach(self._session)
 
-    def _to_node(self, message: ToNode) -> None:
-        if not self.ended.is_set():
-            self._node.receive(message)
 
-    def _from_node(self, message: ToLeader) -> None:
-        self._loop.call_soon(self._to_leader, message)
+class _Mailbox(Generic[Message]):
+    """Passes messages to `receive` until the session has `ended`. All that wait share one turn of the event loop."""
 
-    def _to_leader(self, message: ToLeader) -> None:
-        if not self.ended.is_set():
-            self._receive(self, message)
+    def __init__(self, receive: Callable[[Message], None], ended: asyncio.Event) -> None:
+        self._receive = receive
+        self._ended = ended
+        self._waiting: list[Message] = []
+
+    def put(self, message: Message) -> None:
+        if not self._waiting:
+            asyncio.get_running_loop().call_soon(self._deliver)
+        self._waiting.append(message)
+
+    def _deliver(self) -> None:
+        messages = self._waiting
+        self._waiting = []
+        for message in messages:
+            if not self._ended.is_set():
+                self._receive(message)
 
 
 class _ConnectAttempts:

@@ -46,8 +46,9 @@ MAX_SLEEP_SECONDS = 0.5
 """The leader wakes this often even if the next fire is far off, because the clock may have been set."""
 EDIT_BATCH_DELAY_SECONDS = 0.05
 """Seconds between two steps that start nothing, while edits keep arriving."""
-MAX_START_PRIORITY_SECONDS = 0.25
-"""How long results may wait while executions start. Starts need the CPU, and users notice late starts first."""
+STEP_INTERVAL_PER_RUN_SECONDS = 0.001
+MAX_STEP_INTERVAL_SECONDS = 0.04
+"""Steps that are not full are this far apart, depending on the number of runs. A commit costs as much as five runs."""
 MAX_SESSION_WAIT_SECONDS = 0.2
 """How long a new leader waits for sessions with all nodes before it decides anything."""
 CHECK_INTERVAL_SECONDS = 1.0
@@ -173,6 +174,7 @@ class Leader:
     async def _lead(self) -> None:
         scheduler = self._scheduler
         resources = self._resources
+        clock = asyncio.get_running_loop().time
         previous_time = resources.now()
         while not self._stopping:
             self._wake.clear()
@@ -191,7 +193,7 @@ class Leader:
                 await self._committer.commit(last_step)
                 await wait_for_mirror(resources, self._committer.revision)
                 return
-            if (wait := self._delay_for_pending_starts(now)) > 0:
+            if (wait := self._until_next_fire(self.sessions.seconds_left_for_starts())) > 0:
                 await wait_for_event(self._wake, wait)
                 continue
             scheduler.members = resources.members()
@@ -207,10 +209,13 @@ class Leader:
                 wait = MAX_SLEEP_SECONDS if wake_at is None else max(wake_at - resources.now(), 0) / 1e9
                 await wait_for_event(self._wake, min(wait, MAX_SLEEP_SECONDS))
                 continue
+            next_step_at = clock() + self._step_interval(now)
             await self._committer.commit(step)
             self._apply_step(step, sessions)
             if scheduler.inbox.edits and not (step.dispatches or scheduler.backlogs):
-                await self._wait_for_more_edits()
+                next_step_at = clock() + EDIT_BATCH_DELAY_SECONDS
+            if (wait := self._until_next_fire(next_step_at - clock())) > 0:
+                await asyncio.sleep(wait)
 
     def _with_larger_spool(self, dispatch: PendingDispatch) -> PendingDispatch:
         """Set `processed`, which makes the node buffer more output, if the history keeps more than usual for this job.
@@ -299,31 +304,30 @@ class Leader:
             log.warning("the clock was set %s by %.1f s", "forward" if jump > 0 else "back", abs(jump) / 1e9)
         return bool(jump) or self._scheduler.has_future_edits(now)
 
-    def _delay_for_pending_starts(self, now: TimeNs) -> float:
-        """Return how long (seconds) to leave the processor to executions that are starting. Due fires never wait."""
-        unconfirmed = self.sessions.unconfirmed
-        expired = asyncio.get_running_loop().time() - MAX_START_PRIORITY_SECONDS
-        while unconfirmed and (oldest := next(iter(unconfirmed.items())))[1] <= expired:
-            del unconfirmed[oldest[0]]
-        head = self._scheduler.timeline.peek()
-        if not unconfirmed or (head is not None and head[0] <= now):
-            return 0.0
-        wait = next(iter(unconfirmed.values())) - expired
-        return wait if head is None else min(wait, (head[0] - now) / 1e9)
+    def _step_interval(self, now: TimeNs) -> float:
+        """Return the seconds from the step that was just planned to the next, in which events can gather to share a
+        commit. The more runs there are, the sooner further results will come."""
+        interval = min(len(self._scheduler.runs) * STEP_INTERVAL_PER_RUN_SECONDS, MAX_STEP_INTERVAL_SECONDS)
+        has_leftovers = (wake_at := self._scheduler.wake_at(now)) is not None and wake_at <= now
+        return 0.0 if has_leftovers else interval
 
-    async def _wait_for_more_edits(self) -> None:
-        """Wait a moment while many jobs are being written, so that their edits share a step. Not if a fire is near."""
+    def _until_next_fire(self, seconds: float) -> float:
+        """Return a waiting time, shortened so that no fire has to wait."""
         head = self._scheduler.timeline.peek()
-        if head is None or head[0] - self._resources.now() > EDIT_BATCH_DELAY_SECONDS * 1e9:
-            await asyncio.sleep(EDIT_BATCH_DELAY_SECONDS)
+        return seconds if head is None else min(seconds, (head[0] - self._resources.now()) / 1e9)
 
     # ---- checks
 
     def _check_nodes(self) -> None:
         """Declare the executions of nodes lost that have been out of contact for too long. By then, the nodes'
         permission to start runs has expired."""
+        if not self.sessions.may_lack_nodes:
+            return
         lost_after = self._resources.lost_after / 1e9
-        for execution in self._scheduler.runs.dispatched():
+        connected = self.sessions.current()
+        unreachable = [execution for execution in self._scheduler.runs.dispatched() if execution.node not in connected]
+        self.sessions.may_lack_nodes = bool(unreachable)
+        for execution in unreachable:
             overdue = self.sessions.seconds_disconnected(execution.node) > lost_after
             if overdue and not awaits_its_node(self._scheduler, execution):
                 self._scheduler.inbox.lost.append((execution.key, OUT_OF_CONTACT_ERROR))

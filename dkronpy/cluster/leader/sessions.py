@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Protocol, TypeVar
 
 import msgspec
@@ -119,6 +119,11 @@ def _shift_status(run: messages.ExecutionStatus, ahead: DurationNs) -> messages.
 
 # ---- Sends dispatches to the nodes, and puts their reports into the scheduler's inbox.
 
+MAX_START_PRIORITY_SECONDS = 0.25
+"""How long results may wait while executions start. Starts need the CPU, and users notice late starts first."""
+MAX_DISPATCH_BATCH_BYTES = 500_000
+"""A batch of several dispatches stays below this size, because a node ends the session if a frame is too long."""
+
 
 class NodeSession(Protocol):
     """A session with one node. Messages arrive in order, or the session ends."""
@@ -159,10 +164,10 @@ class NodeSessions:
         """The spool of each node that has sent its inventory. Only these nodes can get dispatches."""
         self.executors_by_node: dict[str, Sequence[PluginDescription]] = {}
         """The executors that packages on each of these nodes have."""
-        self.unconfirmed: dict[ExecutionKey, float] = {}
-        """The event loop time at which each unconfirmed dispatch was sent, oldest first."""
         self.connect_errors: dict[str, set[str]] = {}
         """Why connections to each node have failed since its last session."""
+        self.may_lack_nodes = True
+        """Whether a node without a session may have executions. The leader resets this when it has found none."""
         self.node_requests = PendingNodeRequests()
         self._leader = epoch.node
         self._inbox = inbox
@@ -175,6 +180,9 @@ class NodeSessions:
         self._renames = renames
         self._capabilities: dict[str, Inventory] = {}
         """The latest inventory of each node, without its executions."""
+        self._unconfirmed: dict[ExecutionKey, float] = {}
+        """The event loop time at which each dispatch was sent that its node has not answered yet, oldest first."""
+        self._clock = asyncio.get_running_loop().time
         self._warned_of_plaintext = False
         self._lease_requests: dict[str, int] = {}
         """The time of each node's newest request for a start lease, until the lease is granted."""
@@ -198,6 +206,7 @@ class NodeSessions:
         if self._open.get(session.node) is session:
             del self._open[session.node]
             self._forget(session.node)
+            self.may_lack_nodes = True
             self._wake()
 
     def _forget(self, node: str) -> None:
@@ -207,8 +216,8 @@ class NodeSessions:
         self.executors_by_node.pop(node, None)
         self._lease_requests.pop(node, None)
         self.node_requests.on_session_end(node)
-        for key in [key for key in self.unconfirmed if key[3] == node]:
-            del self.unconfirmed[key]
+        for key in [key for key in self._unconfirmed if key[3] == node]:
+            del self._unconfirmed[key]
 
     def close(self) -> None:
         for session in self._open.values():
@@ -222,8 +231,14 @@ class NodeSessions:
         """Return how long (seconds) the node has had no session, counted from the first call that found none."""
         if node in self._open:
             return 0.0
-        now = asyncio.get_running_loop().time()
+        now = self._clock()
         return now - self._disconnected_since.setdefault(node, now)
+
+    def seconds_left_for_starts(self) -> float:
+        """Return how much longer results should wait for executions to start, or 0 if none is about to."""
+        if not self._unconfirmed:
+            return 0.0
+        return max(next(reversed(self._unconfirmed.values())) + MAX_START_PRIORITY_SECONDS - self._clock(), 0.0)
 
     # ---- from nodes
 
@@ -235,11 +250,13 @@ class NodeSessions:
             message = self._with_current_names(message)
         match message:
             case ExecutionEnded(key):
-                self.unconfirmed.pop(key, None)
+                if self._unconfirmed.pop(key, None) is not None and message.started is not None:
+                    # Nodes don't report the start of a short execution separately.
+                    self._on_started(messages.ExecutionStarted(key, message.started))
                 # An outage of the history must not delay retries, dependents and queued runs.
                 self._results[session.node].add(message, may_wait=not self._history.unavailable_seconds)
             case messages.ExecutionStarted(key):
-                self.unconfirmed.pop(key, None)
+                self._unconfirmed.pop(key, None)
                 self._inbox.started[key] = message
                 self._on_started(message)
             case messages.OutputPart(key, offset, data):
@@ -260,9 +277,9 @@ class NodeSessions:
                 self._grant_lease(session)
                 return
             case messages.DispatchRejected(key):
-                self.unconfirmed.pop(key, None)
+                self._unconfirmed.pop(key, None)
                 self._inbox.reject(message, self._now())
-        if not self.unconfirmed:  # else the leader still waits for executions to start
+        if not self.seconds_left_for_starts():
             self._wake()
 
     def _with_current_names(self, message: Any) -> Any:
@@ -278,7 +295,7 @@ class NodeSessions:
 
     def _deliver_result(self, result: ExecutionEnded) -> None:
         self._inbox.ended.append(result)
-        if not self.unconfirmed:
+        if not self.seconds_left_for_starts():
             self._wake()
 
     # ---- to nodes
@@ -297,21 +314,27 @@ class NodeSessions:
 
         Otherwise, or if the node's spool was not known yet, the next inventory shows that the node lacks the dispatch,
         and it is sent then. So a node never gets a dispatch twice."""
-        now = asyncio.get_running_loop().time()
+        now = self._clock()
+        by_spool: dict[tuple[NodeSession, str], list[Dispatch]] = {}
         for planned in dispatches:
             dispatch = planned.dispatch
             session = self._open.get(dispatch.node)
             if not planned.spool or session is None or session is not planned_for.get(dispatch.node):
+                self.may_lack_nodes = True
                 continue
             inventory = self._capabilities.get(dispatch.node) or Inventory("", ())
             if option := inventory.find_unknown_option(dispatch):
                 self._refuse(dispatch, f"node {dispatch.node} doesn't know {describe_newer_option(option)}: upgrade it")
             elif (ready := self._with_secrets(dispatch, session)) is not None:
-                # A slow store may only just have confirmed the leader's own lease, so a grant may still be pending.
-                self._grant_lease(session)
-                ready = msgspec.structs.replace(ready, job=self._key_on_node(ready.key)[0])
-                session.send(messages.DispatchBatch(planned.spool, (ready,)))  # a batch might exceed the frame limit
-                self.unconfirmed[dispatch.key] = now
+                if self._renames:
+                    ready = msgspec.structs.replace(ready, job=self._key_on_node(ready.key)[0])
+                by_spool.setdefault((session, planned.spool), []).append(ready)
+                self._unconfirmed[dispatch.key] = now
+        for (session, spool), ready_dispatches in by_spool.items():
+            # A slow store may only just have confirmed the leader's own lease, so a grant may still be pending.
+            self._grant_lease(session)
+            for batch in _split_into_batches(ready_dispatches):
+                session.send(messages.DispatchBatch(spool, batch))
 
     def _refuse(self, dispatch: Dispatch, reason: str) -> None:
         """Let the attempt fail without sending its dispatch."""
@@ -355,3 +378,13 @@ class NodeSessions:
         for node, keys in by_node.items():
             if (session := self._open.get(node)) is not None:
                 session.send(messages.ResultsStored(tuple(keys)))
+
+
+def _split_into_batches(dispatches: Sequence[Dispatch]) -> Iterator[tuple[Dispatch, ...]]:
+    start = batch_size = 0
+    for index, size in enumerate(map(len, map(msgspec.msgpack.encode, dispatches))):
+        if batch_size and batch_size + size > MAX_DISPATCH_BATCH_BYTES:
+            yield tuple(dispatches[start:index])
+            start, batch_size = index, 0
+        batch_size += size
+    yield tuple(dispatches[start:])
