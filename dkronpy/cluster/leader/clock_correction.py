@@ -70,9 +70,10 @@ class ClockCorrection:
     async def _correction_time(self) -> TimeNs | None:
         mirror = self._resources.mirror
         edits = await self._retry(lambda: read_unadopted_edits(self._resources.catalog))
-        written = [*(job.value.since for job in mirror.jobs.values()), *(of_job[-1].since for of_job in edits.values())]
-        states = (state.value for state in mirror.states.values())
-        return correction.correction_time(self._cursor(), states, written, self._resources.now())
+        now = self._resources.now()
+        jobs = mirror.jobs.values() if mirror.newest_job_time > now else ()
+        written = [*(job.value.since for job in jobs), *(of_job[-1].since for of_job in edits.values())]
+        return correction.correction_time(self._cursor(), mirror.notable_states.values(), written, now)
 
     def _cursor(self) -> Cursor:
         cursor = self._resources.mirror.cursor

@@ -17,6 +17,7 @@ from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import parse_execution_id
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
+from dkronpy.core.planner.state.state_table import StateTable
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange
@@ -69,7 +70,10 @@ def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspe
         case "jobs" | "activity" | "runs":  # most changes
             return False
         case "states":
-            if new is None or new.adopted:  # Only the leader's own writes set `adopted`.
+            if new is None:
+                return False
+            if new.adopted:  # Only the leader's own writes set `adopted`.
+                scheduler.states.share(name, new)
                 return False
             inbox.states.append((name, new))
         case "triggers" if new is not None and not (fires_suspended and new.is_planned):
@@ -133,19 +137,19 @@ async def read_unadopted_edits(catalog: Catalog) -> dict[str, Sequence[Edit]]:
 def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
     """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `by_job`."""
     missing: list[str] = []
-    for name, definition in mirror.jobs.items():
-        job = definition.value
-        state = mirror.states.get(name)
-        if job.since == (0 if state is None else state.value.adopted):
+    for name in mirror.unadopted:
+        if name not in mirror.jobs:
+            if name not in by_job:
+                missing.append(name)
             continue
+        job = mirror.jobs[name].value
         edits = by_job.get(name)
         if edits and edits[-1].since >= job.since:
             continue
-        if state is None and job.since == job.created:
+        if name not in mirror.states and job.since == job.created:
             by_job[name] = [Edit(job.since, job=job)]
         else:
             missing.append(name)
-    missing.extend(name for name in mirror.states if name not in mirror.jobs and name not in by_job)
     return missing
 
 
@@ -158,8 +162,8 @@ def take_snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs)
     """Return the mirror's content in the scheduler's form. If no leader has run yet, scheduling begins at `now`."""
     run_records = [record.value for record in mirror.run_records.values()]
     return SchedulerSnapshot(
-        jobs={name: job.value for name, job in mirror.jobs.items()},
-        states={name: state.value for name, state in mirror.states.items()},
+        jobs=mirror.definitions.copy(),
+        states=StateTable(mirror.states, mirror.notable_states),
         executions=[execution.value for runs in mirror.executions.values() for execution in runs.values()],
         triggers={key: trigger.value for key, trigger in mirror.triggers.items()},
         kills={key: kill.value.by for key, kill in mirror.kills.items()},

@@ -6,7 +6,7 @@ from typing import Final, Literal, NamedTuple
 
 from dkronpy.core.model.auth.credentials import find_job_secrets
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.core.model.outage import OWNER_CHANNEL, NotifySettings
 
 
 class Reference(NamedTuple):
@@ -17,6 +17,13 @@ class Reference(NamedTuple):
 
 
 MAIL_SERVER: Final = Reference("mail")
+_DEFAULT_NOTIFY: Final = NotifySettings()
+
+
+def may_have_references(job: Job) -> bool:
+    """A quick check that rules out references for most jobs."""
+    options = "".join(job.executor_config.values())
+    return bool(job.notify != _DEFAULT_NOTIFY or job.calendars or job.schedules or job.parameters) or "{{" in options
 
 
 def find_references(job: Job) -> set[Reference]:

@@ -31,8 +31,7 @@ EPHEMERAL_RESULT_RETENTION_NS = 600 * SECOND
 def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Decide past fires and adopt edits, job by job, while the step has room."""
     # Edited jobs come first, because no due fire is decided until they are adopted.
-    edited = [name for name, backlog in scheduler.backlogs.items() if backlog.edits]
-    for name in [*edited, *islice(scheduler.backlogs, step.max_changes)]:
+    for name in [*islice(scheduler.edited, step.max_changes), *islice(scheduler.backlogs, step.max_changes)]:
         while name in scheduler.backlogs and step.has_room(3):
             edits = scheduler.edits_to_adopt(name)
             spans = scheduler.backlog_spans(name, edits)
@@ -66,6 +65,7 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     state = scheduler.state(name)
     if not edits:
         del scheduler.backlogs[name]
+        scheduler.edited.pop(name, None)
         return
     since = edits[-1].since
     newest = edits[-1].job
@@ -102,10 +102,10 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
             step.finished_ephemeral_jobs.append(name)
     later_edits = backlog.edits[len(edits) :]
     if later_edits:
-        scheduler.backlogs[name] = JobBacklog(newest, later_edits)
+        scheduler.backlogs[name] = scheduler.edited[name] = JobBacklog(newest, later_edits)
         scheduler.timeline.remove(name)
     else:
-        del scheduler.backlogs[name]
+        del scheduler.backlogs[name], scheduler.edited[name]
     step.set_state(scheduler.states, name, state)
 
 

@@ -112,7 +112,7 @@ class SchedulerState(JobDefinitions):
         """Deleted jobs, with the time up to which their history is deleted once no such run is left in the store."""
         self.last_step_was_full = False
         self.loading = self._load(snapshot, now)
-        """Each iteration loads one job, so that the caller can let other tasks run in between."""
+        """Each iteration loads a few jobs, so that the caller can let other tasks run in between."""
         if not load_incrementally:
             deque(self.loading, maxlen=0)
 
@@ -127,15 +127,13 @@ class SchedulerState(JobDefinitions):
             if run.dependents:
                 self.ended_runs.append(key)
             self.unarchived.extend(execution for execution in executions if execution.state.is_final)
-        for name, job in snapshot.jobs.items():
-            if name not in snapshot.edits:
-                self.load_adopted(job)
-                yield
+        self.jobs.update(snapshot.jobs)
         for name, edits in snapshot.edits.items():
-            old = next((edit.job for edit in edits if edit.since == self.state(name).adopted), None)
-            if old is not None:
-                self.load_adopted(old)
-                yield
+            self.jobs.pop(name, None)
+            if old := next((edit.job for edit in edits if edit.since == self.state(name).adopted), None):
+                self.jobs[name] = old
+            yield
+        yield from self.load_adopted()
         yield from self.create_sweep(now - SWEEP_THRESHOLD_NS)
         for name, edits in snapshot.edits.items():
             for edit in edits:
@@ -143,7 +141,7 @@ class SchedulerState(JobDefinitions):
         self.begin_edits(now)
         for name, backfill in snapshot.backfills.items():
             self.set_backfill(name, backfill)
-        self.purging = {name: state.purge for name, state in snapshot.states.items() if state.purge}
+        self.purging = {name: state.purge for name, state in self.states.notable().items() if state.purge}
 
     # ---- Requests from users.
 
@@ -283,5 +281,6 @@ class SchedulerState(JobDefinitions):
 
     def finished_ephemeral_jobs(self) -> list[str]:
         """Return the ephemeral jobs that have succeeded and whose run has left the store."""
-        finished = [name for name, job in self.jobs.items() if job.ephemeral and self.state(name).spent]
+        spent = (self.jobs.get(name) for name, state in self.states.notable().items() if state.spent)
+        finished = [job.name for job in spent if job is not None and job.ephemeral]
         return [name for name in finished if not any(run.succeeded for run in self.runs.of_job(name))]

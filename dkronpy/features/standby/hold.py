@@ -48,7 +48,7 @@ class StandbyHold(SchedulingHold):
         self.active = active
         self._scheduler = scheduler
         self._peer_updates = updates
-        self._own_leftovers = [name for name, state in scheduler.states.items() if state.leftovers is not None]
+        self._own_leftovers = [name for name, state in scheduler.states.notable().items() if state.leftovers]
         """Jobs that have leftovers from when this cluster stood by."""
 
     def plan(self, step: Step, now: TimeNs) -> None:

@@ -85,5 +85,4 @@ class StandbyHolder(FireSuspension):
 
 
 def _has_loaded_all_jobs(mirror: Mirror) -> bool:
-    states = mirror.states
-    return all(name in states and states[name].value.adopted == job.value.since for name, job in mirror.jobs.items())
+    return mirror.jobs.keys().isdisjoint(mirror.unadopted)

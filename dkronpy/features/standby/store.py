@@ -184,7 +184,7 @@ def _encode_for_peer(keys: Keys, kind: AnyKind, value: Any) -> str:
 
 
 def _leftovers(mirror: Mirror) -> dict[str, StandbyResults]:
-    return {name: kept for name, state in mirror.states.items() if (kept := state.value.leftovers) is not None}
+    return {name: state.leftovers for name, state in mirror.notable_states.items() if state.leftovers is not None}
 
 
 def _backfilling_jobs(mirror: Mirror) -> tuple[str, ...]:

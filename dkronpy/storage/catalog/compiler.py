@@ -17,6 +17,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.planner.timing import slow_parts
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.slow_parts import SlowParts
+from dkronpy.core.schedule.icalendar import is_slow_to_compile
 from dkronpy.util.threads import DaemonThreadPool
 from dkronpy.util.time_slices import cooperatively
 
@@ -45,6 +46,9 @@ class ScheduleCompiler:
         """These are called whenever a job has left its queue, or the `exclusions` have changed."""
 
     def update_job(self, job: Job) -> None:
+        has_one_part = not (job.schedules or job.blackouts or self.exclusions.records or self._waiting)
+        if has_one_part and not is_slow_to_compile((job.schedule,)):
+            return
         parts = slow_parts.slow_parts_of_job(job, self.exclusions, time.time_ns())
         for name, record in self._waiting:
             parts |= _parts_of_calendar(name, record, [job])

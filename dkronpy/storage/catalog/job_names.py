@@ -122,13 +122,15 @@ class DeletedJobs:
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
         self.until: dict[str, TimeNs] = {}
-        for name in mirror.jobs:
+        for name in (*mirror.unadopted, *mirror.notable_states):
             self._update(name)
         mirror.subscribe(self._on_changes, mirror.keys.job, mirror.keys.state)
 
     def _on_changes(self, changes: Sequence[RecordChange]) -> None:
+        mirror = self._mirror
         for change in changes:
-            self._update(change.name)
+            if (name := change.name) in mirror.unadopted or name in mirror.notable_states or name in self.until:
+                self._update(name)
 
     def _update(self, name: str) -> None:
         if (until := deleted_until(self._mirror, name)) is not None:

@@ -14,14 +14,17 @@ import msgspec
 
 from dkronpy.core.model.auth.credentials import Link, LinkSecret
 from dkronpy.core.model.cluster_zone import ClusterZone
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
-from dkronpy.core.model.references import Reference, find_references
+from dkronpy.core.model.references import Reference, find_references, may_have_references
 from dkronpy.core.model.runs.execution import Execution, execution_id
+from dkronpy.core.model.shared_values import with_shared_values
 from dkronpy.core.options import executors
 from dkronpy.core.planner.state.rename import Rename, RenameStage
+from dkronpy.core.planner.state.state_table import EncodedState, is_notable
 from dkronpy.core.schedule.zones import set_default_zone
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import rollback
@@ -39,8 +42,9 @@ Id = TypeVar("Id")
 Record = TypeVar("Record")
 
 _NO_JOB: Final = Job(name="")
-_RECORDS_PER_LOAD_STEP = 5000
-"""The first load processes this many records before other tasks get a turn."""
+_RECORDS_PER_PAGE: Final = 5000
+MAX_DECODED_STATES = 20_000
+"""With more jobs than this, the mirror keeps states as JSON, unless they are notable."""
 
 EMPTY_STORE_MESSAGE: Final = (
     "the store is empty but used to hold the cluster's jobs: restore it, or restart all servers to start with an empty "
@@ -120,6 +124,8 @@ class Mirror:
         """The recent audit events by id. The ids sort by time."""
 
         # Derived from the records above.
+        self.definitions: dict[str, Job] = {}
+        """The jobs without their revisions. A new leader can copy a million of these without blocking."""
         self.executions: dict[str, dict[ExecutionKey, Versioned[Execution]]] = {}
         """The executions of the runs that are still in the store, by job."""
         self.dependents: dict[str, set[str]] = {}
@@ -134,11 +140,17 @@ class Mirror:
         """The number of jobs that were loaded from a directory."""
         self.outages: set[str] = set()
         """The names of the jobs that have failed and not recovered yet."""
+        self.notable_states: dict[str, JobState] = {}
+        """The states for which `is_notable` holds. Search these instead of `states`, which may have to be decoded."""
+        self.unadopted: dict[str, None] = {}
+        """The jobs whose definitions the leader doesn't schedule by yet, and the deleted jobs that have a state."""
+        self.newest_job_time: TimeNs = 0
+        """No job has a later `since`."""
         self.open_renames: dict[str, Rename] = {}
         """The renames that have not ended, by id."""
         self.links: dict[str, dict[str, Versioned[Link]]] = {}
         """Signed links, by job and id."""
-        self.compiler = ScheduleCompiler(lambda: (stored.value for stored in self.jobs.values()))
+        self.compiler = ScheduleCompiler(self.definitions.values)
 
         self.revision = 0
         self.last_job_deletion: TimeNs = 0
@@ -264,7 +276,7 @@ class Mirror:
         for name, table in self._tables.items():
             key = self.keys.kinds[name].key
             for id, record in table.items():
-                table[id] = Versioned(record.value, revision_of(key(id)))
+                table[id] = msgspec.structs.replace(record, revision=revision_of(key(id)))
         for (job, _), run in self.run_records.items():
             self._set_executions(job, run, run)
         for (job, id), link in self.table(self.keys.link).items():
@@ -308,30 +320,22 @@ class Mirror:
                     raise
 
     async def _load(self) -> None:
-        entries: list[StoreEntry] = []
+        # The first load applies each page at once, because all pages together take more memory than their records.
+        is_first = not self.loaded.is_set() and not any(self._tables.values())
+        entries: dict[str, StoreEntry] = {}
         first_revision: int | None = None
         for kind in self._tables:
-            async for page in contract.list_pages(self._store, self.keys.root + kind, page_size=5000):
+            async for page in contract.list_pages(self._store, self.keys.root + kind, page_size=_RECORDS_PER_PAGE):
                 first_revision = page.revision if first_revision is None else first_revision
-                entries.extend(page.entries)
-        events = [StoreEvent(entry.key, entry.value, entry.revision) for entry in entries]
-        if self.loaded.is_set():
-            entries_by_key = {entry.key: entry for entry in entries}
-            emptied = self.epoch is not None and self.keys.epoch() not in entries_by_key
-            if emptied and not self._emptied:
-                log.error("%s", EMPTY_STORE_MESSAGE)
-            self._emptied = emptied
-            if emptied:
-                raise contract.StoreUnavailableError(EMPTY_STORE_MESSAGE)
-            self._detect_rollback(entries_by_key)
-            self.reload_count += 1
-            mirrored = (self.keys.kinds[name].key(id) for name, table in self._tables.items() for id in table)
-            gone = [key for key in mirrored if key not in entries_by_key]
-            self._apply([*(StoreEvent(key, None, first_revision or 0) for key in gone), *events])
-        else:  # The mirror has no readers yet. Other tasks get turns, so that the process can still be stopped.
-            for start in range(0, len(events), _RECORDS_PER_LOAD_STEP):
-                self._apply(events[start : start + _RECORDS_PER_LOAD_STEP])
-                await asyncio.sleep(0)
+                if is_first:
+                    self._apply(page.entries)
+                    await asyncio.sleep(0)
+                else:
+                    entries |= {entry.key: entry for entry in page.entries}
+        if is_first:
+            self.unadopted = dict.fromkeys([*self.unadopted])  # It has held every job, and a dict never shrinks.
+        else:
+            self._reload(entries, first_revision or 0)
         # The pages were read at different revisions. Only a watch from the first page's revision misses nothing.
         self.revision = first_revision or 0
         # Only a healthy server leads. It may have to catch up on hours, so none of its calendars may be out of date.
@@ -342,6 +346,20 @@ class Mirror:
         self.healthy = True
         self._wake_waiters()
         self.loaded.set()
+
+    def _reload(self, entries: Mapping[str, StoreEntry], revision: int) -> None:
+        """Replace all records by these entries. Raises StoreUnavailableError if the store was emptied."""
+        if self.loaded.is_set():
+            emptied = self.epoch is not None and self.keys.epoch() not in entries
+            if emptied and not self._emptied:
+                log.error("%s", EMPTY_STORE_MESSAGE)
+            self._emptied = emptied
+            if emptied:
+                raise contract.StoreUnavailableError(EMPTY_STORE_MESSAGE)
+            self._detect_rollback(entries)
+            self.reload_count += 1
+        mirrored = (self.keys.kinds[name].key(id) for name, table in self._tables.items() for id in table)
+        self._apply([*(StoreEvent(key, None, revision) for key in mirrored if key not in entries), *entries.values()])
 
     def _detect_rollback(self, entries: Mapping[str, StoreEntry]) -> None:
         """Remember what the store has lost, if it was restored to an older state."""
@@ -364,10 +382,11 @@ class Mirror:
         lost = rollback.detect_rollback(keys, self.cursor.value, cursor, current, entries, self.last_change)
         self.rollback = lost or self.rollback
 
-    def _apply(self, events: Sequence[StoreEvent]) -> None:
+    def _apply(self, events: Sequence[StoreEvent | StoreEntry]) -> None:
         changes = [change for event in events for change in self._apply_event(event)]
         if events:
-            self.revision = max(self.revision, events[-1].revision)
+            if self.loaded.is_set():  # Until then, records with older revisions are missing.
+                self.revision = max(self.revision, events[-1].revision)
             self.last_change = time.time_ns()
         if changes:
             changed = {change.kind for change in changes}
@@ -388,30 +407,29 @@ class Mirror:
                 if not future.done():
                     future.set_result(None)
 
-    def _apply_event(self, event: StoreEvent) -> Sequence[RecordChange]:
+    def _apply_event(self, event: StoreEvent | StoreEntry) -> Sequence[RecordChange]:
         kind_name, name, rest = self.keys.split(event.key)
         kind: AnyKind | None = self.keys.kinds.get(kind_name)
         if kind is None:
             return ()
         record: Any = None if event.value is None else _decode_record(kind, event.key, event.value)
-        if not kind.mirrored:  # only passed on to the listeners
-            if kind is self.keys.edit and record is not None and record.job is None:
-                self.last_job_deletion = max(self.last_job_deletion, record.since)
-            return () if record is None else (RecordChange(kind_name, name, rest, None, record),)
+        match kind_name:
+            case "states":
+                return self._set_state(name, record, event)
+            case "jobs":
+                return self._set_job(name, record, event.revision)
+            case "edits" if record is not None:
+                return (self._note_edit(name, rest, record),)
+            case _ if not kind.mirrored:  # only passed on to the listeners
+                return () if record is None else (RecordChange(kind_name, name, rest, None, record),)
+            case _:
+                pass
         new = None if record is None else Versioned(record, event.revision)
         old = _replace(self._tables[kind_name], kind.id(name, rest), new)
         before = None if old is None else old.value
         match kind_name:
             case "runs":
                 return self._set_executions(name, old, new)
-            case "jobs":
-                self._index_job(name, before or _NO_JOB, record or _NO_JOB)
-                if record is not None:
-                    self.compiler.update_job(record)
-            case "states" if record is not None and record.outage is not None and not record.outage.ended:
-                self.outages.add(name)
-            case "states":
-                self.outages.discard(name)
             case "links":
                 _replace(self.links.setdefault(name, {}), rest, new)
                 if not self.links[name]:
@@ -428,6 +446,59 @@ class Mirror:
                 pass
         # The values count, too: after the store was restored, a revision may come again with another value.
         return () if old == new else (RecordChange(kind_name, name, rest, before, record),)
+
+    def _set_job(self, name: str, job: Job | None, revision: int) -> Sequence[RecordChange]:
+        if job is None:
+            new = None
+            self.definitions.pop(name, None)
+        else:
+            job = with_shared_values(job)
+            name = job.name if job.name == name else name  # All tables share one string.
+            new = Versioned(job, revision)
+            self.definitions[name] = job
+            self.newest_job_time = max(self.newest_job_time, job.since)
+            self.compiler.update_job(job)
+        old = _replace(self.jobs, name, new)
+        before = None if old is None else old.value
+        self._index_job(name, before or _NO_JOB, job or _NO_JOB)
+        state = self.states.get(name)
+        self._index_adoption(name, job, None if state is None else state.value)
+        return () if old == new else (RecordChange("jobs", name, "", before, job),)
+
+    def _note_edit(self, name: str, key: str, edit: Edit) -> RecordChange:
+        """Return the change for an edit. The leader keeps its definition, so that is the mirror's own if possible."""
+        if edit.job is None:
+            self.last_job_deletion = max(self.last_job_deletion, edit.since)
+        elif (job := self.definitions.get(name)) is not None and job == edit.job:
+            edit = msgspec.structs.replace(edit, job=job)
+            name = job.name
+        return RecordChange("edits", name, key, None, edit)
+
+    def _set_state(self, name: str, state: JobState | None, event: StoreEvent | StoreEntry) -> Sequence[RecordChange]:
+        job = self.definitions.get(name)
+        if job is not None and job.name == name:
+            name = job.name  # All tables share one string.
+        new: Any = None if state is None else Versioned(state, event.revision)
+        self.outages.discard(name)
+        if state is not None and is_notable(state):
+            self.notable_states[name] = state
+            if state.outage is not None and not state.outage.ended:
+                self.outages.add(name)
+        else:
+            self.notable_states.pop(name, None)
+            if event.value is not None and len(self.jobs) > MAX_DECODED_STATES:
+                new = EncodedState(event.value, event.revision)
+        old = _replace(self.states, name, new)
+        before = None if old is None else old.value
+        self._index_adoption(name, job, state)
+        is_same = before == state and (old is None or old.revision == event.revision)
+        return () if is_same else (RecordChange("states", name, "", before, state),)
+
+    def _index_adoption(self, name: str, job: Job | None, state: JobState | None) -> None:
+        if (state is None) if job is None else job.since == (0 if state is None else state.adopted):
+            self.unadopted.pop(name, None)
+        else:
+            self.unadopted[name] = None
 
     def _set_executions(
         self, job: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None
@@ -456,7 +527,8 @@ class Mirror:
             _update_index(self.hash_ids, name, {old.hash_id} - {""}, {new.hash_id} - {""})
         if old.processors or new.processors:
             _update_index(self.processors, name, {*old.processors}, {*new.processors})
-        _update_index(self.references, name, set() if old is _NO_JOB else find_references(old), find_references(new))
+        if may_have_references(old) or may_have_references(new):
+            _update_index(self.references, name, find_references(old), find_references(new))
 
 
 def _update_index(index: dict[Id, set[str]], job: str, before: set[Id], after: set[Id]) -> None:

@@ -15,12 +15,15 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Sweep
+from dkronpy.core.planner.state.state_table import StateTable
 from dkronpy.core.planner.timing.backlog import BacklogSpan, DecidedFires, find_undecided_ranges, split_by_definition
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
-from dkronpy.core.planner.timing.fires import FireTimeline, compile_schedule, next_fire
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
+from dkronpy.core.planner.timing.timeline import FireTimeline
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
+from dkronpy.core.schedule.parser import depends_on_job
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -29,6 +32,7 @@ log = logging.getLogger(__name__)
 MAX_DEPENDENTS_WAIT_NS = 30 * SECOND
 """How long a new job waits for dependent jobs whose writer may have died. Its fires are caught up afterwards."""
 _EMPTY_STATE = JobState()
+_QUICK_JOBS_PER_YIELD = 100
 
 
 class JobBacklog(msgspec.Struct):
@@ -47,11 +51,13 @@ class JobDefinitions:
         """The zone of jobs that name none. If it changes, the schedules are out of date."""
         self.jobs: dict[str, Job] = {}
         """Adopted definitions."""
-        self.states: dict[str, JobState] = dict(states)
+        self.states = StateTable.of(states)
         self.dependents: dict[str, set[str]] = {}
         """Dependent jobs by parent, according to their `current` definitions."""
         self.timeline = FireTimeline()
         self.backlogs: dict[str, JobBacklog] = {}
+        self.edited: dict[str, JobBacklog] = {}
+        """Those of the `backlogs` that have edits."""
         self.upcoming_edits: dict[str, deque[Edit]] = {}
         """Edits that do not apply yet, by job: the server that wrote them has a clock that is ahead, a new job waits
         for its dependent jobs, or the job is `compiling`."""
@@ -59,7 +65,7 @@ class JobDefinitions:
         """The jobs whose new schedules or calendars another thread is still compiling."""
 
     def state(self, name: str) -> JobState:
-        return self.states.get(name, _EMPTY_STATE)
+        return self.states.get_or(name, _EMPTY_STATE)
 
     def current(self, name: str) -> Job | None:
         """Return the definition that applies now, even if it still waits for its adoption."""
@@ -67,12 +73,32 @@ class JobDefinitions:
 
     def has_unadopted_edit(self, name: str) -> bool:
         """Return whether an edit of the job applies now and waits for its adoption."""
-        return name in self.backlogs and len(self.backlogs[name].edits) > 0
+        return name in self.edited
 
-    def load_adopted(self, job: Job) -> None:
-        """Take over a definition that an earlier leader has adopted."""
-        self._update_dependents(None, job)
-        self.adopt(job)
+    def load_adopted(self) -> Iterator[None]:
+        """Schedule the `jobs`, which an earlier leader has adopted, and yield whenever other tasks may run. Most jobs
+        share their timing with many others, so its schedule and first fire are only computed once."""
+        firsts: dict[object, tuple[Schedule, TimeNs | None]] = {}
+        cursor = self.cursor
+        for number, job in enumerate(self.jobs.values()):
+            is_simple = not (job.schedules or job.spread or job.parent_job or job.depends_on or job.handover)
+            timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at
+            key = timing, job.name <= cursor.job
+            schedule, fire = firsts.get(key, (None, None))
+            if is_simple and schedule is not None and (fire is None or job.since < fire):
+                self.timeline.put_at(job, schedule, fire)
+                if number % _QUICK_JOBS_PER_YIELD:
+                    continue
+            else:
+                self._update_dependents(None, job)
+                self.adopt(job)
+                schedule = self.timeline.schedule(job)
+                if is_simple and schedule is not None and not depends_on_job(job.schedule, job.hash):
+                    firsts[key] = schedule, next_fire(job, schedule, cursor.decided_until(job.name))
+            yield
+        for name, state in self.states.notable().items():
+            if state.spent and name in self.jobs and self.jobs[name].ephemeral:
+                self.timeline.remove(name)
 
     def adopt(self, job: Job) -> None:
         """Schedule the job by this definition from the cursor on."""
@@ -206,6 +232,7 @@ class JobDefinitions:
                 self._update_dependents(self.current(name), edits[0].job)
                 backlog = self.backlogs.setdefault(name, JobBacklog(self.jobs.get(name), []))
                 backlog.edits.append(edits.popleft())
+                self.edited[name] = backlog
                 # The adoption decides the old definition's remaining fires, so the timeline must not.
                 self.timeline.remove(name)
             if not edits:
@@ -224,28 +251,28 @@ class JobDefinitions:
     def has_pending_adoption(self) -> bool:
         """Whether an edit of a scheduled job waits for its adoption. Meanwhile the cursor must not move: the adoption
         knows which fires are decided because the adopted definition was scheduled up to the cursor."""
-        return any(backlog.adopted is not None and backlog.edits for backlog in self.backlogs.values())
+        return any(backlog.adopted is not None for backlog in self.edited.values())
 
     def create_sweep(self, horizon: TimeNs) -> Iterator[None]:
         """Move the fires before the horizon into a `Sweep`, and create the backlogs of the jobs that have such fires.
 
         This yields after each job, because a leader that is unresponsive for all of them would be replaced."""
-        head = self.timeline.peek()
-        if head is not None and head[0] < horizon:
+        has_older_sweeps = bool(self.cursor.sweeps)
+        overdue: list[Job] = []
+        while (head := self.timeline.peek()) is not None and head[0] < horizon:
+            _, job, schedule = self.timeline.take()
+            self.timeline.put(job, schedule, horizon - 1)
+            overdue.append(job)
+            yield
+        if overdue:
             # The cursor (horizon, "") leaves the fires at the horizon itself to the timeline.
             sweep = Sweep(self.cursor.time, self.cursor.job, horizon - 1)
             self.cursor = replace(self.cursor, time=horizon, job="", sweeps=(*self.cursor.sweeps, sweep))
-            entries = self.timeline.entries()
-            self.timeline = FireTimeline()
-            for job, schedule in entries:
-                self.timeline.put(job, schedule, max(self.cursor.decided_until(job.name), job.since))
-                yield
-        if self.cursor.sweeps:
-            for name, job in self.jobs.items():
-                self.backlogs[name] = JobBacklog(job, [])
-                if not self.backlog_spans(name, ()):
-                    del self.backlogs[name]
-                yield
+        for job in self.jobs.values() if has_older_sweeps else overdue:
+            self.backlogs[job.name] = JobBacklog(job, [])
+            if not self.backlog_spans(job.name, ()):
+                del self.backlogs[job.name]
+            yield
 
 
 def _split_at(time: TimeNs, parts: Sequence[tuple[Job, TimeNs, TimeNs]]) -> Iterator[tuple[Job, TimeNs, TimeNs]]:

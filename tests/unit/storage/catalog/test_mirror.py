@@ -28,7 +28,7 @@ async def test_rejects_the_keys_of_dkron_1(key: str, value: bytes) -> None:
 
 async def test_the_first_load_does_not_block_other_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
     """A server that is told to stop while it reads 100,000 jobs must do so at once."""
-    monkeypatch.setattr("dkronpy.storage.catalog.mirror._RECORDS_PER_LOAD_STEP", 100)
+    monkeypatch.setattr("dkronpy.storage.catalog.mirror._RECORDS_PER_PAGE", 100)
     store, count = MemoryStore(MemoryData()), 300
     await store.open()
     for start in range(0, count, 50):

@@ -1,0 +1,92 @@
+"""Holds the states of a million jobs in little memory. A decoded state takes three times as much as its JSON, so the
+mirror keeps most states as JSON, and the leader refers to the mirror's records instead of keeping copies."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterable, Iterator, Mapping, MutableMapping
+from typing import Final, Protocol
+
+import msgspec
+
+from dkronpy.core.model.job_state import JobState, JobStatus
+
+_decode: Final = functools.lru_cache(1024)(msgspec.json.Decoder(JobState).decode)
+_GOOD_STATUSES: Final = (JobStatus.SUCCESS, JobStatus.UNTRIGGERED)
+
+
+class StoredState(Protocol):
+    """A job's state as the mirror holds it."""
+
+    @property
+    def value(self) -> JobState: ...
+
+
+class EncodedState(msgspec.Struct, frozen=True, gc=False):
+    """A job's state as JSON, and the store's revision of it."""
+
+    json: bytes
+    revision: int
+
+    @property
+    def value(self) -> JobState:
+        return _decode(self.json)
+
+
+def is_notable(state: JobState) -> bool:
+    """Return whether a state holds more than the record of a job that works. Code that searches the states of all jobs
+    only looks at these."""
+    has_trend = state.pace is not None and state.pace.noticed
+    has_alerts = state.status not in _GOOD_STATUSES or state.outage or state.flapping or state.told or has_trend
+    return bool(has_alerts or state.purge or state.spent or state.early or state.leftovers)
+
+
+class StateTable(MutableMapping[str, JobState]):
+    """The leader's states, by job. It begins as a copy of `stored`, in which the states in `notable` are the notable
+    ones. Later changes of `stored` don't change it."""
+
+    def __init__(self, stored: Mapping[str, StoredState], notable: Mapping[str, JobState]) -> None:
+        self._stored = stored
+        self._entries: dict[str, StoredState | JobState] = {**stored, **notable}
+        self._notable = dict.fromkeys(notable)
+
+    @classmethod
+    def of(cls, states: Mapping[str, JobState]) -> StateTable:
+        return states if isinstance(states, StateTable) else cls({}, states)
+
+    def notable(self, others: Iterable[str] = ()) -> dict[str, JobState]:
+        """Return the states that are or may be notable, and those of the `others`."""
+        return {name: self[name] for name in (*self._notable, *others) if name in self._entries}
+
+    def share(self, name: str, state: JobState) -> None:
+        """Drop the table's own copy of a job's state if it equals `state`, which the mirror has just stored."""
+        if self._entries.get(name) == state and (stored := self._stored.get(name)) and stored.value == state:
+            self._entries[name] = stored
+            if not is_notable(state):
+                self._notable.pop(name, None)
+
+    def get_or(self, name: str, default: JobState) -> JobState:
+        """Like `get`, but several times faster."""
+        entry = self._entries.get(name, default)
+        return entry if isinstance(entry, JobState) else entry.value
+
+    def __getitem__(self, name: str) -> JobState:
+        entry = self._entries[name]
+        return entry if isinstance(entry, JobState) else entry.value
+
+    def __setitem__(self, name: str, state: JobState) -> None:
+        self._entries[name] = state
+        self._notable[name] = None
+
+    def __delitem__(self, name: str) -> None:
+        del self._entries[name]
+        self._notable.pop(name, None)
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._entries
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._entries)
+
+    def __len__(self) -> int:
+        return len(self._entries)
