@@ -7,9 +7,8 @@ import logging
 from pathlib import Path
 from typing import Final
 
-from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zone_names import have_same_offsets
-from dkronpy.core.schedule.zones import HOST_ZONE_FILES, read_host_zone
+from dkronpy.core.values.schedule_error import ScheduleError
+from dkronpy.core.values.zone_names import HOST_ZONE_FILES, have_same_offsets, read_host_zone
 from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)

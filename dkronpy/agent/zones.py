@@ -11,7 +11,7 @@ from typing import Final
 from dkronpy.core.model.cluster_zone import TIMEZONE_TAG
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.schedule import local_zone
-from dkronpy.core.schedule.zone_names import have_same_offsets, load_zone
+from dkronpy.core.values.zone_names import have_same_offsets, load_zone
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
 from dkronpy.storage.store.contract import StoreError

@@ -5,9 +5,9 @@ This package reads no clock, and no files except those of time zones."""
 from __future__ import annotations
 
 from dkronpy.core.schedule.base import Schedule, env_at, upcoming_fires
-from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.parser import parse
 from dkronpy.core.schedule.preview import describe_fire
 from dkronpy.core.schedule.zones import local_zone
+from dkronpy.core.values.schedule_error import ScheduleError
 
 __all__ = ["Schedule", "ScheduleError", "describe_fire", "env_at", "local_zone", "parse", "upcoming_fires"]

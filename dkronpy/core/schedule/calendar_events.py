@@ -15,14 +15,14 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.schedule import ical_text
-from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.ical_text import IcalComponent, IcalProperty, IcalZoneResolver, ReadingBudget
 from dkronpy.core.schedule.icalendar import IcalTime, check_rule_budget, combine_rules, parse_ical_time, with_dates
 from dkronpy.core.schedule.recurrence import IcalSchedule, ShiftedIcalSchedule
 from dkronpy.core.schedule.spans import FixedSpans, RecurringSpans, TimeSpans, fixed_spans
-from dkronpy.core.schedule.zone_names import suggest_zone_name
 from dkronpy.core.schedule.zones import DAY_SECONDS, LAST_SECOND, Zone
+from dkronpy.core.values.schedule_error import ScheduleError
 from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.zone_names import suggest_zone_name
 
 MAX_RECURRING_EVENTS: Final = 500
 """Recurring events are limited because each is checked for every scheduled run. One-off events share one look-up."""

@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 import msgspec
 from croniter import croniter
 
-from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.local_clock import ClockSchedule, TimesOfDay, lowest_bit, set_bits
 from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL
+from dkronpy.core.values.schedule_error import ScheduleError
 
 # ---- Parse one field of a cron expression into a bit mask of its values.
 

@@ -13,8 +13,8 @@ from typing import Final
 
 from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule.cron import CRON_FIELDS, WEEKDAY_FIELD, CronField, invalid_item_error, parse_field_value
-from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.wording import WEEKDAY_NAMES
+from dkronpy.core.values.schedule_error import ScheduleError
 
 _HASHED_ITEM_PATTERN: Final = re.compile(r"([HR])(?:\((\w{1,4})-(\w{1,4})\))?(?:/(\d{1,4}))?", re.ASCII)
 

@@ -14,10 +14,10 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.icalendar import combine_rules, parse_ical_time
-from dkronpy.core.schedule.zone_names import load_zone, windows_zone
 from dkronpy.core.schedule.zones import DAY_SECONDS, LAST_SECOND, Zone, get_zone
+from dkronpy.core.values.schedule_error import ScheduleError
+from dkronpy.core.values.zone_names import load_zone, windows_zone
 
 # ---- ISO 8601 durations.
 

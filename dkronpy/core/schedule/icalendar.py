@@ -16,12 +16,12 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule.cron import CRON_FIELDS
-from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.hashing import dsari_crc, hash_in_range
 from dkronpy.core.schedule.local_clock import TimesOfDay
 from dkronpy.core.schedule.recurrence import NEVER_SECOND, Frequency, IcalSchedule, Recurrence
 from dkronpy.core.schedule.years import DayParts, matching_year_days
 from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND, Zone, get_zone, get_zone_in_schedule
+from dkronpy.core.values.schedule_error import ScheduleError
 
 MAX_RRULE_COUNT: Final = 10_000
 MAX_RRULE_INTERVAL: Final = 10_000_000

@@ -11,9 +11,9 @@ from typing import Final
 
 from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.schedule.cron import WEEKDAY_FIELD
-from dkronpy.core.schedule.zone_names import load_zone
 from dkronpy.core.schedule.zones import split_zone_prefix
 from dkronpy.core.values.units import format_duration, parse_duration_with_unit
+from dkronpy.core.values.zone_names import load_zone
 
 # ---- Finds likely mistakes in valid schedules.
 

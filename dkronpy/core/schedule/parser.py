@@ -11,13 +11,13 @@ from typing import Final
 from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule.base import IntervalSchedule, ManualSchedule, OneTimeSchedule, Schedule, ShiftedSchedule
 from dkronpy.core.schedule.cron import CRON_FIELDS, CronSchedule, expand_field, matching_days
-from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.hashing import dsari_crc, resolve_hashed_fields
 from dkronpy.core.schedule.ical_text import parse_iso_duration
 from dkronpy.core.schedule.icalendar import is_icalendar, parse_icalendar
 from dkronpy.core.schedule.local_clock import TimesOfDay
 from dkronpy.core.schedule.mistakes import guess_intended_schedules
 from dkronpy.core.schedule.zones import Zone, get_zone_in_schedule, split_zone_prefix, zone_or_default
+from dkronpy.core.values.schedule_error import ScheduleError
 from dkronpy.core.values.times import has_offset, parse_rfc3339, parse_time
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, parse_duration_with_unit
 

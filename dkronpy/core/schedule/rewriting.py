@@ -10,12 +10,12 @@ from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule import cron
 from dkronpy.core.schedule.base import IntervalSchedule, OneTimeSchedule
 from dkronpy.core.schedule.cron import CRON_FIELDS, CronField, CronSchedule, expand_field
-from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.icalendar import unfold
 from dkronpy.core.schedule.local_clock import TimesOfDay, set_bits
 from dkronpy.core.schedule.parser import parse, resolve_cron_fields
 from dkronpy.core.schedule.recurrence import Frequency, IcalSchedule
 from dkronpy.core.schedule.zones import DAY_SECONDS, Zone, split_zone_prefix
+from dkronpy.core.values.schedule_error import ScheduleError
 from dkronpy.core.values.units import SECOND, TimeNs
 
 _TIME_FIELDS: Final = CRON_FIELDS[:3]

@@ -14,8 +14,8 @@ import msgspec
 
 from dkronpy.core.model.records import merge_ranges
 from dkronpy.core.schedule.base import Schedule, iterate_fires
-from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND, Zone
+from dkronpy.core.values.schedule_error import ScheduleError
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 # ---- Public holidays, from the package `holidays`.

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import os
 import re
 from bisect import bisect_right
 from collections.abc import Generator, Iterable
 from datetime import UTC, date, datetime, tzinfo
-from pathlib import Path
 from typing import Any, Final, NamedTuple, cast
 
 from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
 from dkronpy.core.options.options import FieldProblem
-from dkronpy.core.schedule import zone_names
-from dkronpy.core.schedule.errors import ScheduleError
+from dkronpy.core.values import zone_names
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_list
+from dkronpy.core.values.schedule_error import ScheduleError
 from dkronpy.core.values.times import format_rfc3339, has_offset, parse_time
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -163,20 +161,12 @@ def split_zone_prefix(schedule: str) -> tuple[str, str, str]:
     return (prefix[0], prefix[1], schedule[prefix.end() :]) if prefix else ("", "", schedule)
 
 
-HOST_ZONE_FILES: Final = (Path("/etc/localtime"), Path("/etc/timezone"))
-
-
-def read_host_zone() -> str:
-    """Return the name of the time zone that this host has now. Raises ScheduleError."""
-    return zone_names.detect_host_zone(os.environ.get("TZ"), *HOST_ZONE_FILES)
-
-
 @functools.cache
 def local_zone() -> str:
     """Return the name of this host's time zone, which is UTC if nothing sets it. Reads it only once.
 
     Raises ScheduleError, which says how to name the zone, if it has no IANA name. Servers do not start then."""
-    return read_host_zone()
+    return zone_names.read_host_zone()
 
 
 # ---- The default zone. On a server it is the cluster's zone, and is updated whenever the stored setting changes.

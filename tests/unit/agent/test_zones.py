@@ -100,7 +100,7 @@ async def test_a_server_that_lacks_the_zone_says_so(servers: Servers) -> None:
 def test_a_change_of_the_hosts_zone_is_a_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     files, host = (tmp_path / "localtime", tmp_path / "timezone"), HostZoneMonitor()
     monkeypatch.delenv("TZ", raising=False)
-    for module in ("agent.host_zone", "core.schedule.zones"):
+    for module in ("agent.host_zone", "core.values.zone_names"):
         monkeypatch.setattr(f"dkronpy.{module}.HOST_ZONE_FILES", files)
 
     def faults_with(name: str) -> list[str]:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zone_names import detect_host_zone, load_zone
+from dkronpy.core.values.zone_names import detect_host_zone, load_zone
 from dkronpy.features.migration.importer.lines import read_source_text
 from dkronpy.util.files.text import FormatError
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
-from dkronpy.core.schedule.zone_names import posix_rule_of
 from dkronpy.core.schedule.zones import default_zone
+from dkronpy.core.values.zone_names import posix_rule_of
 from dkronpy.storage.catalog.writing import Writer
 from dkronpy.storage.store.contract import Put
 

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from dkronpy.core.schedule import ScheduleError, local_zone
-from dkronpy.core.schedule.zone_names import detect_host_zone, load_zone
 from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.zone_names import detect_host_zone, load_zone
 from dkronpy.features.migration.importer.imported_job import program_name
 from dkronpy.features.migration.model.migration import Counterpart, CronKind, MigratingJob
 from dkronpy.features.migration.sources.cron import files, writing

@@ -15,8 +15,8 @@ from dkronpy.core.model.retention import JobRetention
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
 from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.hashing import weekday_change_note
-from dkronpy.core.schedule.zone_names import have_same_offsets
 from dkronpy.core.schedule.zones import default_zone
+from dkronpy.core.values.zone_names import have_same_offsets
 from dkronpy.features.dsari.config import DsariConfig, DsariJob, parse_config
 from dkronpy.features.dsari.config_files import default_directory, read_config_files
 from dkronpy.features.dsari.jobs import DsariJobDocument, convert_jobs

@@ -12,9 +12,9 @@ from itertools import chain, pairwise
 from typing import Any, Final, cast
 
 from dkronpy.core.model.names import UniqueNameGenerator, is_numbered_variant, to_job_name
-from dkronpy.core.schedule.zone_names import load_zone, suggest_zone_name
 from dkronpy.core.values.scalars import as_text, scalar_text
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
+from dkronpy.core.values.zone_names import load_zone, suggest_zone_name
 from dkronpy.features.migration.importer import imported_job
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import DkronDialect

@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from dkronpy.core.schedule.zone_names import detect_host_zone
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.zone_names import detect_host_zone
 from dkronpy.features.migration.sources.journal import journal_start, read_journal
 from dkronpy.features.migration.sources.systemd.oncalendar import parse_on_calendar
 from dkronpy.features.migration.sources.systemd.unit_files import parse_time_span

@@ -11,9 +11,9 @@ from dkronpy.core.model.cluster_zone import MAX_ZONE_PERIODS, ClusterZone, ZoneP
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.schedule import parse, upcoming_fires
-from dkronpy.core.schedule.zone_names import have_same_offsets, posix_rule_of
 from dkronpy.core.schedule.zones import default_zone, set_default_zone
 from dkronpy.core.values.units import DAY, SECOND
+from dkronpy.core.values.zone_names import have_same_offsets, posix_rule_of
 from dkronpy.features.alerts.state.silences import next_quiet
 
 BERLIN, NEW_YORK, KIRITIMATI = "Europe/Berlin", "America/New_York", "Pacific/Kiritimati"

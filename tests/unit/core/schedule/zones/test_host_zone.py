@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zone_names import detect_host_zone, load_zone
+from dkronpy.core.values.zone_names import detect_host_zone, load_zone
 from tests.support.mentions import Mentions
 
 FILES = Path(tzdata.__file__).parent / "zoneinfo"

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.schedule import ScheduleError, parse
-from dkronpy.core.schedule.zone_names import _ABBREVIATIONS, suggest_zone_name, windows_zone
 from dkronpy.core.schedule.zones import get_zone
+from dkronpy.core.values.zone_names import _ABBREVIATIONS, suggest_zone_name, windows_zone
 
 YEAR = [int(datetime(2026, month, 1, tzinfo=UTC).timestamp()) for month in range(1, 13)]
 

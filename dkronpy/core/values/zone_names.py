@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 from zoneinfo import TZPATH, ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
-from dkronpy.core.schedule.errors import ScheduleError
+from dkronpy.core.values.schedule_error import ScheduleError
 from dkronpy.util.plain_text import join_with_or
 
 # ---- Suggests IANA names for other names of time zones: abbreviations, offsets, those of Windows.
@@ -153,6 +153,14 @@ _PAST_SAMPLE_SECONDS: Final = range(-2_208_988_800, _START_OF_2026, 6 * _WEEK_SE
 """Times from 1900 to 2025, by which to choose between zones that agree today."""
 _FUTURE_SAMPLE_SECONDS: Final = range(_START_OF_2026, _START_OF_2026 + 20 * 52 * _WEEK_SECONDS, _WEEK_SECONDS)
 """Times from 2026 to 2045, when the clocks of the host and of its zone must agree."""
+
+
+HOST_ZONE_FILES: Final = (Path("/etc/localtime"), Path("/etc/timezone"))
+
+
+def read_host_zone() -> str:
+    """Return the name of the time zone that this host has now. Raises ScheduleError."""
+    return detect_host_zone(os.environ.get("TZ"), *HOST_ZONE_FILES)
 
 
 def detect_host_zone(setting: str | None, localtime: Path, timezone: Path) -> str:
