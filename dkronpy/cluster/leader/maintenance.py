@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import logging
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final
+from itertools import islice
+from typing import Final, TypeVar
 
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
@@ -15,16 +17,15 @@ from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
 from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, retention_overrides
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, JobRetention, retention_overrides
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.values.units import HOUR, DurationNs, TimeNs
-from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.history.contract import AuditLog, History, HistoryError, OutputLimit, RetentionPolicy
-from dkronpy.storage.store.contract import MAX_COMMIT_PARTS, Delete, Guard, Store, StoreConflictError, StoreError
+from dkronpy.storage.store.contract import Delete, Guard, Store, StoreConflictError, StoreError
 from dkronpy.util.logs import FirstFailureLogger
 from dkronpy.util.periodic import run_periodically
+from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 JobTable = Mapping[str, Versioned[Job]]
@@ -38,7 +39,7 @@ CLOCK_TRUSTED_AFTER_NS = HOUR
 
 
 async def prune_history(history: History, settings: Settings, jobs: JobTable, is_leader: Callable[[], bool]) -> None:
-    """Delete expired history while this server leads, until cancelled."""
+    """Delete expired history while this server leads, until cancelled. `jobs` has those with limits of their own."""
     retention = default_retention(settings)
     default = retention
     overrides = dict[str, RetentionPolicy]()
@@ -57,7 +58,7 @@ async def prune_history(history: History, settings: Settings, jobs: JobTable, is
                 if not has_more:
                     stable_for = time.monotonic_ns() - stable_since
                     default = without_untrusted_age_limits(retention, stable_for)
-                    overrides = _job_policies(jobs, retention, stable_for)
+                    overrides = await _job_policies(jobs, retention, stable_for)
                 has_more = await history.prune(default, overrides=overrides, now=now)
             failures.succeeded()
         except HistoryError as error:
@@ -82,9 +83,8 @@ def output_limit(settings: Settings, jobs: JobTable) -> OutputLimit:
     """Return how much the history keeps of each job's outputs: what the job says, or else the settings."""
 
     def limit(name: str) -> int:
-        job = jobs.get(name)
-        overrides = {} if job is None else retention_overrides(job.value.retention)
-        return overrides.get("output", settings.retention_output)
+        own = None if (job := jobs.get(name)) is None else job.value.retention.output
+        return settings.retention_output if own is None else own or UNLIMITED_AGE_OR_SIZE
 
     return limit
 
@@ -98,13 +98,14 @@ def without_untrusted_age_limits(policy: RetentionPolicy, stable_for: DurationNs
     return replace(policy, age=trusted(policy.age), failed_age=trusted(policy.failed_age))
 
 
-def _job_policies(jobs: JobTable, default: RetentionPolicy, stable_for: DurationNs) -> dict[str, RetentionPolicy]:
+async def _job_policies(jobs: JobTable, default: RetentionPolicy, stable_for: DurationNs) -> dict[str, RetentionPolicy]:
     """Return the policies of jobs that have their own. What such a policy leaves out comes from `default`."""
-    policies: dict[str, RetentionPolicy] = {}
-    for name, job in jobs.items():
-        if overrides := retention_overrides(job.value.retention):
-            policies[name] = without_untrusted_age_limits(replace(default, **overrides), stable_for)
-    return policies
+
+    @functools.cache
+    def policy(retention: JobRetention) -> RetentionPolicy:
+        return without_untrusted_age_limits(replace(default, **retention_overrides(retention)), stable_for)
+
+    return {job.value.name: policy(job.value.retention) async for job in cooperatively([*jobs.values()])}
 
 
 # ---- Copies the audit log from the store to the history, and deletes what is no longer kept in either.
@@ -177,9 +178,10 @@ class AuditArchiver:
         """Delete events from the store, unless they have changed meanwhile."""
         key = self._mirror.keys.audit_event
         # Each event takes two parts of a commit: a guard and a deletion.
-        for start in range(0, len(ids), MAX_COMMIT_PARTS // 2):
+        size = self._store.max_parts // 2
+        for start in range(0, len(ids), size):
             events = self._mirror.audit_events
-            batch = ids[start : start + MAX_COMMIT_PARTS // 2]
+            batch = ids[start : start + size]
             guards = [Guard(key(id), events[id].revision) for id in batch if id in events]
             if not guards:
                 continue
@@ -213,9 +215,14 @@ async def index_outputs(history: History, is_leader: Callable[[], bool]) -> None
         await asyncio.sleep(pause if has_more else INDEX_INTERVAL_SECONDS)
 
 
-# ---- Deletes histories, deleted jobs' records and ephemeral jobs, one after the other, while the leader continues.
+# ---- Deletes histories, deleted jobs' records and ephemeral jobs in batches, while the leader continues.
 
 DELETE_RETRY_SECONDS = 2.0
+BATCH_DELAY_SECONDS = 0.1
+"""The pause after a batch, in which the next one gathers."""
+JOBS_PER_BATCH = 250
+_Value = TypeVar("_Value")
+_BatchWork = Callable[[Mapping[str, TimeNs]], Awaitable[None]]
 
 
 @dataclass(eq=False, repr=False)
@@ -227,6 +234,10 @@ class DeletionQueue:
     _statistics: StatisticsWriter
     _wake: Callable[[], None]
     _queue: asyncio.Queue[Callable[[], Awaitable[None]]] = field(default_factory=asyncio.Queue)
+    _deleted_jobs: dict[str, TimeNs] = field(default_factory=dict)
+    """The jobs to purge, each up to a time."""
+    _ephemeral_jobs: dict[str, TimeNs] = field(default_factory=dict)
+    """The jobs to delete, each with the time of its creation."""
 
     async def run(self) -> None:
         """Carry out deletions until cancelled."""
@@ -243,7 +254,7 @@ class DeletionQueue:
         async def work() -> None:
             request = self._resources.mirror.clears.get(name)
             if request is not None:
-                await self._delete_history(name, request.value.until)
+                await self._delete_histories({name: request.value.until})
                 self._inbox.cleared.append((name, request.value.until))
                 self._wake()
 
@@ -251,58 +262,41 @@ class DeletionQueue:
 
     def purge_job(self, name: str, until: TimeNs) -> None:
         """Delete what a deleted job leaves behind, up to a time: its history, edits, links and ping URL."""
-
-        async def work() -> None:
-            await self._delete_history(name, until)
-            await delete_job_records(self._resources.store, self._resources.keys, name, until)
-            self._inbox.purged.append(name)
-            self._wake()
-
-        self._queue.put_nowait(work)
+        self._add_to_batch(self._deleted_jobs, name, until, self._purge)
 
     def delete_job(self, name: str) -> None:
         """Delete an ephemeral job that has succeeded."""
+        if (job := self._resources.mirror.definitions.get(name)) is not None:
+            self._add_to_batch(self._ephemeral_jobs, name, job.created, self._delete_jobs)
 
-        async def work() -> None:
-            try:
-                await self._resources.catalog.jobs.delete(name, by="ephemeral")
-            except JobError as error:
-                log.warning("can't delete an ephemeral job that has succeeded: %s", error, extra={"job": name})
-            except StoreError as error:
-                log.warning("can't delete an ephemeral job yet, trying again: %s", error, extra={"job": name})
-                await asyncio.sleep(DELETE_RETRY_SECONDS)
-                self.delete_job(name)
+    def _add_to_batch(self, waiting: dict[str, TimeNs], name: str, time: TimeNs, work: _BatchWork) -> None:
+        async def work_off() -> None:
+            batch = {name: waiting.pop(name) for name in [*islice(waiting, JOBS_PER_BATCH)]}
+            if is_behind := bool(waiting):
+                self.add(work_off)
+            await work(batch)
+            await asyncio.sleep(0 if is_behind else BATCH_DELAY_SECONDS)
 
-        self._queue.put_nowait(work)
+        if not waiting:
+            self.add(work_off)
+        waiting[name] = time
 
-    async def _delete_history(self, name: str, until: TimeNs) -> None:
+    async def _purge(self, jobs: Mapping[str, TimeNs]) -> None:
+        await self._delete_histories(jobs)
+        await _retry(lambda: self._resources.catalog.jobs.purge(jobs), StoreError)
+        self._inbox.purged.extend(jobs)
+        self._wake()
+
+    async def _delete_jobs(self, jobs: Mapping[str, TimeNs]) -> None:
+        refusals = await _retry(lambda: self._resources.catalog.jobs.delete_ephemeral(jobs), StoreError)
+        for name, error in refusals.items():
+            log.warning("can't delete an ephemeral job that has succeeded: %s", error, extra={"job": name})
+
+    async def _delete_histories(self, jobs: Mapping[str, TimeNs]) -> None:
+        delete = self._resources.history.delete
         async with self._statistics.write_lock:
-            await _retry(lambda: self._resources.history.delete(name, until=until), HistoryError, name)
+            await _retry(lambda: asyncio.gather(*(delete(job, until=time) for job, time in jobs.items())), HistoryError)
 
 
-async def delete_job_records(store: Store, keys: Keys, name: str, until: TimeNs) -> None:
-    """Delete the job's edits, links and ping URL up to `until`, and repeat that until the store accepts it."""
-    last = keys.edit(name, until)
-
-    async def work() -> None:
-        ping = await store.get(keys.ping(name))
-        if ping is not None and keys.ping.decode(ping.value).since <= until:
-            await store.commit([Guard(ping.key, ping.revision)], [Delete(ping.key)])
-        while True:
-            page = await store.list(keys.edit.prefix(name), limit=MAX_COMMIT_PARTS)
-            old = [entry.key for entry in page.entries if entry.key <= last]
-            if not old:
-                break
-            await store.commit([], [Delete(key) for key in old])
-        while True:
-            page = await store.list(keys.link.prefix(name))
-            links = [entry.key for entry in page.entries if keys.link.decode(entry.value).since <= until]
-            if not links:
-                return
-            await store.commit([], [Delete(key) for key in links[:MAX_COMMIT_PARTS]])
-
-    await _retry(work, StoreError, name)
-
-
-async def _retry(work: Callable[[], Awaitable[object]], expected: type[Exception], name: str) -> None:
-    await retry(work, expected, "can't delete a job's records yet", lambda: DELETE_RETRY_SECONDS, job=name)
+async def _retry(work: Callable[[], Awaitable[_Value]], expected: type[Exception]) -> _Value:
+    return await retry(work, expected, "can't delete the records of jobs yet", lambda: DELETE_RETRY_SECONDS)

@@ -26,6 +26,8 @@ MAX_EDIT_DELAY_NS = 60 * SECOND
 """The longest time until the leader sees an edit."""
 EPHEMERAL_RESULT_RETENTION_NS = 600 * SECOND
 """How long the history of an ephemeral job that has succeeded outlives the job, unless its name is used again."""
+MAX_KEPT_RESULTS = 10_000
+"""If more ephemeral jobs than this succeed within that time, the histories of the oldest go earlier."""
 
 
 def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
@@ -85,7 +87,6 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
             outage=state.outage if state.outage is not None and state.outage.last > deletions[-1] else None,
             figures=RunStatistics(origin=deletions[-1]),
         )
-        scheduler.purging[name] = deletions[-1]
     for edit in edits:
         if edit.restored is not None and (not deletions or edit.since > deletions[-1]):
             state = restore_counters(state, edit.restored)
@@ -100,6 +101,8 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
         if newest.ephemeral and state.spent:
             scheduler.timeline.remove(name)
             step.finished_ephemeral_jobs.append(name)
+    if deletions or name in scheduler.kept_results:
+        scheduler.plan_purge(name, state)
     later_edits = backlog.edits[len(edits) :]
     if later_edits:
         scheduler.backlogs[name] = scheduler.edited[name] = JobBacklog(newest, later_edits)
@@ -131,13 +134,17 @@ def _parent_conditions(job: Job | None) -> object:
 
 def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Delete the histories of deleted jobs that have no runs left, then their states."""
+    kept = scheduler.kept_results
+    while kept and (len(kept) > MAX_KEPT_RESULTS or next(iter(kept.values())) + EPHEMERAL_RESULT_RETENTION_NS <= now):
+        name, until = kept.popitem(last=False)
+        scheduler.purging[name] = until
     for name, until in list(scheduler.purging.items()):
         state = scheduler.state(name)
         if any(fires[-1] + MAX_EDIT_DELAY_NS > now for fires in (state.settled, early_fires(state)) if fires):
             continue  # A new job of this name may still arrive, and must not repeat these fires.
         if name not in scheduler.jobs and state.told is not None and state.told.after.heard:
             continue  # The alerts need the state to close the job's open incidents.
-        if state.kept and name not in scheduler.jobs and now < until + EPHEMERAL_RESULT_RETENTION_NS:
+        if state.trial and now < until + EPHEMERAL_RESULT_RETENTION_NS:
             continue
         if all(min(run.group, run.decided_at) > until for run in scheduler.runs.of_job(name)):
             step.purge.append((name, until))
@@ -145,7 +152,7 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
     while scheduler.inbox.purged and step.has_room(1):
         name = scheduler.inbox.purged.popleft()
         state = scheduler.states.get(name)
-        if state is None or name in scheduler.purging:
+        if state is None or name in scheduler.purging or name in kept:
             continue  # The job has been deleted again, and that purge will be reported too.
         scheduler.digest_positions.pop(name, None)
         if name in scheduler.jobs or name in scheduler.backlogs or name in scheduler.upcoming_edits:

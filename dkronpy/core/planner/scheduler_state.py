@@ -7,10 +7,11 @@ are keyed by (job, group), where the group is the run's id within the job."""
 from __future__ import annotations
 
 import random
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, ImportedRuns, TriggerRecord
@@ -110,6 +111,8 @@ class SchedulerState(JobDefinitions):
         """How many run durations of each job the history's digests include, as far as this leader knows."""
         self.purging: dict[str, TimeNs] = {}
         """Deleted jobs, with the time up to which their history is deleted once no such run is left in the store."""
+        self.kept_results: OrderedDict[str, TimeNs] = OrderedDict()
+        """Like `purging`, for ephemeral jobs whose results can still be read, oldest first."""
         self.last_step_was_full = False
         self.loading = self._load(snapshot, now)
         """Each iteration loads a few jobs, so that the caller can let other tasks run in between."""
@@ -141,7 +144,9 @@ class SchedulerState(JobDefinitions):
         self.begin_edits(now)
         for name, backfill in snapshot.backfills.items():
             self.set_backfill(name, backfill)
-        self.purging = {name: state.purge for name, state in self.states.notable().items() if state.purge}
+        deleted = [(name, state) for name, state in self.states.notable().items() if state.purge]
+        for name, state in sorted(deleted, key=lambda pair: pair[1].purge):
+            self.plan_purge(name, state)
 
     # ---- Requests from users.
 
@@ -180,7 +185,7 @@ class SchedulerState(JobDefinitions):
         timers = (self.later_triggers, self.runs.retries, self.external_run_checks, self.queue.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
         if inbox.started:
-            times.append(min(report.at for report in inbox.started.values()) + START_REPORT_DELAY_NS)
+            times.append(next(iter(inbox.started.values())).at + START_REPORT_DELAY_NS)
         head = self.timeline.peek()
         if head is not None:
             times.append(head[0])
@@ -247,7 +252,7 @@ class SchedulerState(JobDefinitions):
     def job_of(self, execution: Execution) -> Job | None:
         """Return the job an execution belongs to; None if it was deleted, even if a new job has its name. A new job
         can have runs before it is adopted, because its past fires are decided first."""
-        if execution.group <= self.purging.get(execution.job, -1):
+        if execution.group <= (self.purging.get(execution.job) or self.kept_results.get(execution.job, -1)):
             return None
         job = self.known_job(execution.job)
         if job is not None and execution.job not in self.jobs and execution.group < job.created:
@@ -278,6 +283,14 @@ class SchedulerState(JobDefinitions):
         super().forget(name)
         self.start_failures.forget_job(name)
         self.new_triggers.extend((job, number) for _, job, number in self.later_triggers if job == name)
+
+    def plan_purge(self, name: str, state: JobState) -> None:
+        """Note that the history of a deleted job with this name has to go. An ephemeral job's result stays for a while,
+        unless the name is in use again."""
+        self.purging.pop(name, None)
+        self.kept_results.pop(name, None)
+        is_kept = state.kept and not state.trial and name not in self.jobs
+        (self.kept_results if is_kept else self.purging)[name] = state.purge
 
     def finished_ephemeral_jobs(self) -> list[str]:
         """Return the ephemeral jobs that have succeeded and whose run has left the store."""

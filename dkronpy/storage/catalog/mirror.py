@@ -59,7 +59,7 @@ class Versioned(msgspec.Struct, Generic[Record], frozen=True, gc=False):
     revision: int
 
 
-class RecordChange(msgspec.Struct, frozen=True):
+class RecordChange(msgspec.Struct, frozen=True, gc=False):
     """A change of a record. `kind`, `name` and `key` are the three parts of the record's key, such as "triggers", a job
     name and a run id. Missing parts are empty. `old` and `new` are the values, or None for an absent record."""
 
@@ -138,6 +138,10 @@ class Mirror:
         """The names of the jobs that refer to each calendar, channel, secret and so on."""
         self.jobs_with_source = 0
         """The number of jobs that were loaded from a directory."""
+        self.disabled: set[str] = set()
+        self.shadows: set[str] = set()
+        self.with_retention: dict[str, Versioned[Job]] = {}
+        """The jobs that have their own limits for the history."""
         self.outages: set[str] = set()
         """The names of the jobs that have failed and not recovered yet."""
         self.notable_states: dict[str, JobState] = {}
@@ -414,6 +418,9 @@ class Mirror:
             return ()
         record: Any = None if event.value is None else _decode_record(kind, event.key, event.value)
         match kind_name:
+            case "runs":
+                run = None if record is None else Versioned(record, event.revision)
+                return self._set_executions(name, _replace(self.run_records, (name, int(rest)), run), run)
             case "states":
                 return self._set_state(name, record, event)
             case "jobs":
@@ -428,8 +435,6 @@ class Mirror:
         old = _replace(self._tables[kind_name], kind.id(name, rest), new)
         before = None if old is None else old.value
         match kind_name:
-            case "runs":
-                return self._set_executions(name, old, new)
             case "links":
                 _replace(self.links.setdefault(name, {}), rest, new)
                 if not self.links[name]:
@@ -459,6 +464,7 @@ class Mirror:
             self.newest_job_time = max(self.newest_job_time, job.since)
             self.compiler.update_job(job)
         old = _replace(self.jobs, name, new)
+        _replace(self.with_retention, name, None if job is None or job.retention == _NO_JOB.retention else new)
         before = None if old is None else old.value
         self._index_job(name, before or _NO_JOB, job or _NO_JOB)
         state = self.states.get(name)
@@ -506,21 +512,29 @@ class Mirror:
         """Replace the executions of one run. Return a change for each execution that differs."""
         executions = self.executions.setdefault(job, {})
         old: dict[ExecutionKey, Execution] = {}
-        if before is not None:
-            old = {(key := execution.key): executions.pop(key).value for execution in before.value.executions}
-        new = {} if after is None else {execution.key: execution for execution in after.value.unpack()}
+        for execution in () if before is None else before.value.executions:
+            key = execution.key
+            old[key] = executions.pop(key).value
+        changes: list[RecordChange] = []
         if after is not None:
-            for key, execution in new.items():
+            for execution in after.value.unpack():
+                key = execution.key
                 executions[key] = Versioned(execution, after.revision)
+                if (was := old.pop(key, None)) != execution:
+                    changes.append(RecordChange("runs", job, execution_id(*key[1:]), was, execution))
+        for key, was in old.items():
+            changes.append(RecordChange("runs", job, execution_id(*key[1:]), was, None))
         if not executions:
             del self.executions[job]
-        pairs = [(key, old.get(key), new.get(key)) for key in {**old, **new}]
-        kind = self.keys.run.name
-        return [RecordChange(kind, job, execution_id(*key[1:]), was, now) for key, was, now in pairs if was != now]
+        return changes
 
     def _index_job(self, name: str, old: Job, new: Job) -> None:
         """Bring what is derived from the jobs up to date. Most jobs are in none of the indexes."""
         self.jobs_with_source += bool(new.source) - bool(old.source)
+        if old.disabled != new.disabled:
+            self.disabled ^= {name}
+        if old.shadow != new.shadow:
+            self.shadows ^= {name}
         if old.parent_job != new.parent_job or old.depends_on != new.depends_on:
             _update_index(self.dependents, name, {*old.parents}, {*new.parents})
         if old.hash_id != new.hash_id:

@@ -3,8 +3,10 @@ in the same commit, and the leader acts on these edits. A shadow job is schedule
 
 from __future__ import annotations
 
+import contextlib
 import functools
-from collections.abc import Callable, Iterator
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
 import msgspec
@@ -20,17 +22,20 @@ from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import writing
-from dkronpy.storage.catalog.cascade import plan_cascade
+from dkronpy.storage.catalog.cascade import Cascade, plan_cascade
 from dkronpy.storage.catalog.job_names import ancestors_of, renamed_job_hint, state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writing import Writer, check_startable, guard_unchanged, is_owned_by_directory
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, list_all
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, list_all, split_into_commits
 
 MAX_ANCESTORS = 50
 """A job's ancestors (parents, their parents and so on) are limited because its commit guards each of them."""
 MAX_DEPENDENTS = 500
 """A job's dependent jobs are limited because the end of its run starts them all, and the run's record lists them."""
+_MAX_PARTS_OF_DELETION = 15
+"""A generous limit for the guards and operations that delete a job and the records with its name."""
+_EPHEMERAL_AUTHOR = "ephemeral"
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,34 +209,91 @@ class JobRecordWriter(Writer):
         A job that was loaded from a directory can only be deleted with that directory as `source`, or with `take`.
         Raises JobNotFoundError, OwnedByDirectoryError, EditConflictError or HasDependentsError, which only names the
         jobs that `can_see` accepts."""
-        keys = self._keys
         while True:
             dependency_guard = await self._guard_dependencies()
             current = self._require_job(name)
             _check_expected(current, expect)
             if is_owned_by_directory(current.value, source, take):
                 raise writing.OwnedByDirectoryError.job(current.value)
-            self._check_edit(current.value, None)
-            if dependents := self._mirror.dependents.get(name):
-                visible = ", ".join(sorted(filter(can_see, dependents)))
-                hidden = "" if all(map(can_see, dependents)) else "jobs that your roles don't show"
-                others = " and ".join(filter(None, (visible, hidden)))
-                fix = "delete those first, or remove it from their parents"
-                raise writing.HasDependentsError("dependent_jobs", f"job {name!r} is the parent of {others}: {fix}")
-            since = max(self._now(), current.value.since + 1)
-            guards = [guard_unchanged(keys.job(name), current), dependency_guard]
-            operations = [
-                Delete(keys.job(name)),
-                Put(keys.edit(name, since), encode(Edit(since, by))),
-                self._audit(by, AuditAction.DELETED, ObjectKind.JOB, name, version=since),
-            ]
-            if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
-                guards.append(Guard(keys.state(name), 0))
-                operations.append(Put(keys.state(name), encode(JobState())))
-            # Each kind of record declares what happens to it when its job is deleted.
-            consequences = plan_cascade(self._mirror, name, self._mirror.jobs, lambda life_cycle: life_cycle.job)
-            if await self._commit_deletion(guards, operations, consequences, by) is not None:
+            guards, operations, cascade = self._plan_deletion(current, by, can_see)
+            if await self._commit_deletion([*guards, dependency_guard], operations, cascade, by) is not None:
                 return current
+
+    def _plan_deletion(
+        self, current: Versioned[Job], by: str, can_see: Callable[[str], bool] = lambda _: True
+    ) -> tuple[list[Guard], list[Operation], Cascade]:
+        """Return what deletes a job. Raises JobError."""
+        keys = self._keys
+        name = current.value.name
+        self._check_edit(current.value, None)
+        if dependents := self._mirror.dependents.get(name):
+            visible = ", ".join(sorted(filter(can_see, dependents)))
+            hidden = "" if all(map(can_see, dependents)) else "jobs that your roles don't show"
+            others = " and ".join(filter(None, (visible, hidden)))
+            fix = "delete those first, or remove it from their parents"
+            raise writing.HasDependentsError("dependent_jobs", f"job {name!r} is the parent of {others}: {fix}")
+        since = max(self._now(), current.value.since + 1)
+        guards = [guard_unchanged(keys.job(name), current)]
+        operations = [
+            Delete(keys.job(name)),
+            Put(keys.edit(name, since), encode(Edit(since, by))),
+            self._audit(by, AuditAction.DELETED, ObjectKind.JOB, name, version=since),
+        ]
+        if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
+            guards.append(Guard(keys.state(name), 0))
+            operations.append(Put(keys.state(name), encode(JobState())))
+        # Each kind of record declares what happens to it when its job is deleted.
+        return guards, operations, plan_cascade(self._mirror, name, self._mirror.jobs, lambda rules: rules.job)
+
+    async def delete_ephemeral(self, created: Mapping[str, TimeNs]) -> dict[str, writing.JobError]:
+        """Delete ephemeral jobs in few commits, and return the errors of those that can't be deleted. `created` has the
+        time of each job's creation, so that a later job of the same name stays."""
+        waiting = deque(created.items())
+        while waiting:
+            await self._delete_together(waiting)
+        refusals: dict[str, writing.JobError] = {}
+        for name, time in created.items():
+            while name not in refusals and (current := self._find_created(name, time)) is not None:
+                try:
+                    await self.delete(name, by=_EPHEMERAL_AUTHOR, expect=current.revision)
+                except (writing.EditConflictError, writing.JobNotFoundError):
+                    continue
+                except writing.JobError as error:
+                    refusals[name] = error
+        return refusals
+
+    async def _delete_together(self, waiting: deque[tuple[str, TimeNs]]) -> None:
+        """Take as many jobs as fit into one commit, and try to delete those that concern no other records."""
+        guards = [await self._guard_dependencies()]
+        operations: list[Operation] = []
+        while waiting and len(guards) + len(operations) + _MAX_PARTS_OF_DELETION <= self._store.max_parts:
+            if (current := self._find_created(*waiting.popleft())) is None or current.value.source:
+                continue
+            with contextlib.suppress(writing.JobError):  # `delete` reports it.
+                own_guards, own_operations, cascade = self._plan_deletion(current, _EPHEMERAL_AUTHOR)
+                if not cascade.orphans and all(isinstance(each, Delete) for each in cascade.operations):
+                    guards += own_guards
+                    operations += [*own_operations, *cascade.operations]
+        if operations:
+            await self._commit(guards, operations)
+
+    def _find_created(self, name: str, created: TimeNs) -> Versioned[Job] | None:
+        current = self._mirror.jobs.get(name)
+        return current if current is not None and current.value.created == created else None
+
+    async def purge(self, deleted: Mapping[str, TimeNs]) -> None:
+        """Delete the edits, links and ping URLs that deleted jobs have left behind, each job's up to a time."""
+        keys = self._keys
+        old: list[str] = []
+        for name, until in deleted.items():
+            if (ping := self._mirror.pings.get(name)) is not None and ping.value.since <= until:
+                await self._store.commit([guard_unchanged(keys.ping(name), ping)], [Delete(keys.ping(name))])
+            links = self._mirror.links.get(name, {})
+            old += [keys.link(name, id) for id, link in links.items() if link.value.since <= until]
+            edits = await list_all(self._store, keys.edit.prefix(name))
+            old += [entry.key for entry in edits if entry.key <= keys.edit(name, until)]
+        for operations in split_into_commits(map(Delete, old), self._store.max_parts):
+            await self._store.commit([], operations)
 
     async def list_edits(self, name: str) -> list[Edit]:
         """Return every change of a job's definition, oldest first."""

@@ -12,7 +12,6 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.cluster.config import FileToken, TokenScope
-from dkronpy.cluster.leader.maintenance import delete_job_records
 from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.values.times import format_rfc3339
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
@@ -115,7 +114,7 @@ async def test_a_link_is_deleted_with_its_job(node: ApiNode, api: TestClient) ->
     await create(api)
     await problem(await api.post(made["path"]), 404)
     new = await link(api)
-    await delete_job_records(node.store, node.keys, "job1", deleted - 1)
+    await node.catalog.jobs.purge({"job1": deleted - 1})
     (kept,) = node.mirror.links["job1"]
     assert kept == new["id"]
 

@@ -93,3 +93,12 @@ def test_the_history_of_an_ephemeral_job_goes_when_its_name_is_used_again():
     found.inbox.purged.append("job")
     state = plan(found, NOW + 4, 50).states["job"]
     assert (state.purge, state.kept) == (0, False)
+
+
+def test_the_oldest_results_of_ephemeral_jobs_go_early_if_there_are_too_many(monkeypatch):
+    monkeypatch.setattr("dkronpy.core.planner.adoption.MAX_KEPT_RESULTS", 2)
+    states = {name: JobState(adopted=NOW - age, purge=NOW - age, kept=True) for age, name in enumerate("abcd")}
+    snapshot = SchedulerSnapshot({}, states, (), {}, {}, {}, Cursor(NOW), None)
+    found = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
+    assert purged(found, NOW) == [("d", NOW - 3), ("c", NOW - 2)]
+    assert purged(found, NOW + 1) == []

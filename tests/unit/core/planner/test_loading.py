@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import random
 
+from msgspec.structs import replace
+
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.core.values.units import DAY
+from dkronpy.core.values.units import DAY, HOUR
 
 NOW = 1_800_000_000_000_000_000
 
@@ -22,3 +24,19 @@ def test_each_step_finds_the_overdue_fires_of_one_job_at_most():
     )  # fmt: skip
     scheduler = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW, load_incrementally=True)
     assert {len(scheduler.backlogs) for _ in scheduler.loading} == {0, 1, 2, 3}
+
+
+def test_jobs_with_the_same_timing_get_their_own_first_fires():
+    """`NOW` is a full hour, whose fires are decided up to the job b."""
+    jobs = [Job(name, 1, schedule="@hourly") for name in ("a", "b", "c", "d", "spent")]
+    jobs[-1] = replace(jobs[-1], ephemeral=True)
+    jobs += [Job("later", NOW + HOUR, schedule="@hourly"), Job("off", 1, schedule="@hourly", disabled=True)]
+    jobs += [Job("child", 1, schedule="@hourly", parent_job="a")]
+    states = {job.name: JobState(adopted=job.since, spent=job.ephemeral) for job in jobs}
+    snapshot = SchedulerSnapshot({job.name: job for job in jobs}, states, (), {}, {}, {}, Cursor(NOW, "b"), None)
+    timeline = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW).timeline
+    fires = {}
+    while (head := timeline.peek()) is not None:
+        fires[head[1]] = head[0] - NOW
+        timeline.remove(head[1])
+    assert fires == {"c": 0, "d": 0, "a": HOUR, "b": HOUR, "later": 2 * HOUR}

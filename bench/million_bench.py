@@ -1,0 +1,158 @@
+"""One server with very many `http` jobs that have run: its start, its memory, its longest stall, and a takeover.
+
+    python bench/million_bench.py [--jobs 1000000] [--spread]
+
+The jobs are written straight into the store, and their statistics into the history. Each has its own URL, and is due
+once a day at one of 720 minutes that are hours away. With `--spread`, each also has its own delay, so that no two
+share their fires. One more job fires each second.
+
+For the takeover, the cluster's time zone is changed. The leader then drops its state and loads it from its mirror, as
+a follower does that has won an election.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import math
+import sys
+import tempfile
+import time
+from itertools import pairwise
+from pathlib import Path
+
+from msgspec.structs import replace
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from bench.agent import Agent, cpu_seconds, free_port, spawn, wait_healthy
+from bench.cluster import limit_time
+from bench.usage import processes, proportional_mb
+from dkronpy.cluster.metrics.job_metrics import add_to_digest
+from dkronpy.cluster.replication.movable_store import write_all
+from dkronpy.core.model.job import Concurrency, Job
+from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.statistics import JobStatistics
+from dkronpy.core.planner.counters import count_execution
+from dkronpy.core.values.units import DAY, MILLISECOND, MINUTE
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.store.embedded.store import SqliteStore
+from tests.support.callbacks import Call, receiving
+from tests.support.waiting import until
+
+BATCH = 500
+
+
+def state_after_runs(adopted: int) -> JobState:
+    """Return the state of a job that has succeeded on each of the last ten days."""
+    state = JobState(adopted=adopted, status=JobStatus.SUCCESS)
+    for number in range(10):
+        fire = adopted + number * DAY
+        times = {"fire": fire, "started": fire + 12 * MILLISECOND, "finished": fire + 57 * MILLISECOND}
+        run = Execution("", fire, node="server-1", state=ExecutionState.SUCCESS, exit_code=0, output_size=2, **times)
+        state = replace(count_execution(state, run, (0, number)), status_group=fire)
+    return state
+
+
+async def fill(data: Path, count: int, spread: bool, url: str) -> None:
+    keys, since = Keys("dkron"), time.time_ns() - 10 * DAY
+    store, history = SqliteStore(data / "store.db"), SqliteHistory(data / "history.db")
+    await store.open()
+    await history.open()
+    state, digest = state_after_runs(since), add_to_digest(b"", [0.04 + number / 1000 for number in range(10)])
+    statistics = JobStatistics("", 10, 0, replace(state.figures, recent=b""), state.last_good, digest, digest)
+    model = Job("", since, since, timezone="UTC", tags={"dkron_server": "true:1"}, executor="http")
+    hour = time.gmtime().tm_hour + 6
+
+    def job(number: int) -> Job:
+        return replace(
+            model,
+            name=f"customer-{number:07}",
+            schedule=f"0 {number % 60} {(hour + number // 60 % 12) % 24} * * *",
+            spread=30 * MINUTE if spread else 0,
+            concurrency=Concurrency.FORBID,
+            executor_config={"method": "POST", "url": f"{url}/customers/{number:07}/hooks/daily", "timeout": "10"},
+        )
+
+    for start in range(0, count, BATCH):
+        jobs = [job(number) for number in range(start, min(start + BATCH, count))]
+        states = [(keys.state(each.name), encode(state)) for each in jobs]
+        await write_all(store, [*((keys.job(each.name), encode(each)) for each in jobs), *states])
+        await history.write_statistics([replace(statistics, job=each.name) for each in jobs])
+    tick = replace(model, name="tick", schedule="@every 1s", executor_config={"method": "GET", "url": f"{url}/tick"})
+    records = {keys.job("tick"): tick, keys.state("tick"): JobState(since), keys.cursor(): Cursor(time.time_ns())}
+    await write_all(store, [(key, encode(record)) for key, record in records.items()])
+    await history.close()
+    await store.close()
+
+
+def slowest_answer(server: Agent) -> float:
+    """Ask the server for a job for a tenth of a second, and return the longest time that it took to answer."""
+    times = [time.monotonic()]
+    while times[-1] < times[0] + 0.1:
+        server.call("GET", "/v1/jobs/tick")
+        time.sleep(0.02)
+        times.append(time.monotonic())
+    return max(later - earlier for earlier, later in pairwise(times)) - 0.02
+
+
+def watch(server: Agent, what: str, seconds: float) -> float:
+    """Print the server's share of a core, its longest stall and its memory after some seconds. Return the share."""
+    begun, processor, stall = time.monotonic(), cpu_seconds(server.process.pid), 0.0
+    while time.monotonic() < begun + seconds:
+        stall = max(stall, slowest_answer(server))
+    share = (cpu_seconds(server.process.pid) - processor) / (time.monotonic() - begun)
+    named = processes(server.process.pid, server.data)
+    memory = ", ".join(f"{name} {proportional_mb(pid):,.0f} MB" for pid, name in named.items())
+    print(f"{what}: {share:.0%} of a core, longest stall {stall:.2f} s; {memory}", flush=True)
+    return share
+
+
+def settle(server: Agent) -> None:
+    """Watch the server until it has read the jobs' statistics from the history."""
+    while watch(server, "  the next 10 s", 10) > 0.2:
+        pass
+
+
+def measure(server: Agent, calls: list[Call]) -> None:
+    begun = time.time()
+    until(lambda: calls, 300, "a run starts")
+    print(f"start: first call after {calls[0].at - begun:.1f} s", end=" ")
+    print(f"and {cpu_seconds(server.process.pid):.1f} s of processor", flush=True)
+    wait_healthy(server)
+    settle(server)
+    time.sleep((0.8 - time.time()) % 1)  # The next fire is due just after the change.
+    changed = time.time()
+    server.call("PUT", "/v1/settings", {"timezone": "Asia/Tokyo"})
+    stall = 0.0
+    while calls[-1].at < math.ceil(changed):
+        stall = max(stall, slowest_answer(server))
+    first = min(call.at for call in calls if call.at >= math.ceil(changed))
+    print(f"takeover: first call after {first - changed:.1f} s, longest stall {stall:.2f} s", flush=True)
+    settle(server)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--jobs", type=int, default=1_000_000)
+    parser.add_argument("--spread", action="store_true")
+    parser.add_argument("--limit", type=int, default=600, help="seconds after which the program gives up")
+    options = parser.parse_args()
+    limit_time(options.limit)
+    calls: list[Call] = []
+    with tempfile.TemporaryDirectory(prefix="dkron-bench-") as folder, receiving(calls.append) as url:
+        data = Path(folder) / "data"
+        data.mkdir()
+        asyncio.run(fill(data, options.jobs, options.spread, url))
+        server = spawn(data, free_port())
+        try:
+            measure(server, calls)
+        finally:
+            server.kill()
+
+
+if __name__ == "__main__":
+    main()

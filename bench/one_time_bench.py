@@ -1,0 +1,112 @@
+"""Creates one-time jobs (`@at`, `ephemeral`) at a fixed rate, and shows whether anything in the server grows.
+
+    python bench/one_time_bench.py [--rate 500] [--seconds 600]
+
+Each job calls a URL a few seconds after its creation. The results of the newest 10,000 jobs stay readable, so the
+figures rise until that many have run. The audit log is kept for 20 s instead of a year. Its events are the only thing
+that stays of a job that has succeeded.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import sqlite3
+import sys
+import time
+from contextlib import closing
+from pathlib import Path
+
+import aiohttp
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from bench.agent import Agent, agent
+from bench.cluster import limit_time
+from bench.usage import processes, processor_seconds, proportional_mb
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import SECOND
+from tests.support.callbacks import Call, callback_job, receiving
+
+LEAD_SECONDS = 5
+"""How long after its creation a job is due."""
+STORED_KINDS = ("jobs", "states", "edits", "runs", "activity")
+HISTORY_TABLES = ("execution", "output", "job", "figures", "act")
+
+
+async def create(server: Agent, url: str, rate: int, seconds: int) -> int:
+    """Create jobs at this rate, as far as the server keeps up, and return their number. A name ends with the fire."""
+    begun = time.time()
+    numbers = iter(range(rate * seconds))
+
+    async def post(session: aiohttp.ClientSession) -> int:
+        created = 0
+        for number in numbers:
+            await asyncio.sleep(begun + number / rate - time.time())
+            if time.time() > begun + seconds + 1:
+                break
+            fire = int(time.time()) + LEAD_SECONDS
+            job = callback_job(f"once-{number}-{fire}", f"@at {format_rfc3339(fire * SECOND)}", url)
+            async with session.post("/v1/jobs", json=job | {"ephemeral": True}) as response:
+                await response.read()
+            created += 1
+        return created
+
+    async with aiohttp.ClientSession(f"http://127.0.0.1:{server.port}", raise_for_status=True) as session:
+        return sum(await asyncio.gather(*(post(session) for _ in range(32))))
+
+
+def count_rows(file: Path, sources: dict[str, str]) -> dict[str, int]:
+    with closing(sqlite3.connect(f"file:{file}?mode=ro", uri=True)) as database:
+        return {name: database.execute(f"SELECT count(*) FROM {rows}").fetchone()[0] for name, rows in sources.items()}
+
+
+def sizes(server: Agent) -> dict[str, float]:
+    """Return the memory of all processes, the records in the store and the history, and the sizes of their files."""
+    kinds = {kind: f"kv WHERE key > 'dkron/{kind}/' AND key < 'dkron/{kind}0'" for kind in STORED_KINDS}
+    return {
+        "memory MB": sum(map(proportional_mb, processes(server.process.pid, server.data))),
+        **count_rows(server.data / "store.db", kinds),
+        **count_rows(server.data / "history.db", {table: table for table in HISTORY_TABLES}),
+        "files MB": sum(file.stat().st_size for file in server.data.glob("*.db")) / 1e6,
+        "metrics kB": len(server.call("GET", "/metrics")) / 1e3,
+    }
+
+
+async def measure(server: Agent, url: str, calls: list[Call], rate: int, seconds: int) -> None:
+    named = processes(server.process.pid, server.data)
+    before = processor_seconds(named)
+    creating = asyncio.create_task(create(server, url, rate, seconds))
+    begun, interval, seen = time.time(), max(seconds // 20, 10), 0
+    while not creating.done():
+        since = time.time()
+        await asyncio.wait([creating], timeout=interval)
+        new = calls[seen:]
+        seen += len(new)
+        late = max((call.at - int(call.job.rpartition("-")[2]) for call in new), default=0)
+        row = {"second": time.time() - begun, "calls/s": len(new) / (time.time() - since), "latest ms": late * 1000}
+        row |= await asyncio.to_thread(sizes, server)
+        if seen == len(new):
+            print(" ".join(f"{name:>10}" for name in row))
+        print(" ".join(f"{value:10,.0f}" for value in row.values()), flush=True)
+    created = creating.result()
+    await asyncio.sleep(LEAD_SECONDS + 3)
+    called = {call.job for call in calls}
+    print(f"{created:,} jobs created, {len(called):,} called, {len(calls) - len(called)} of them twice")
+    used = processor_seconds(named) - before
+    print("processor for each job:", ", ".join(f"{name} {each / created * 1e6:,.0f} µs" for name, each in used.items()))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rate", type=int, default=500, help="jobs each second")
+    parser.add_argument("--seconds", type=int, default=600)
+    options = parser.parse_args()
+    limit_time(options.seconds + 60)
+    calls: list[Call] = []
+    with receiving(calls.append) as url, agent("--retention-activity=20s") as server:
+        asyncio.run(measure(server, url, calls, options.rate, options.seconds))
+
+
+if __name__ == "__main__":
+    main()

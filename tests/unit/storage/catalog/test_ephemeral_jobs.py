@@ -1,0 +1,50 @@
+"""Ephemeral jobs are deleted and purged in batches."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from dkronpy.storage.catalog.writing import HasDependentsError
+from tests.support.storage.memory_store import MemoryData
+from tests.unit.storage.catalog.server import JOB, NOW, server
+
+
+async def test_many_jobs_are_deleted_and_purged_in_few_commits() -> None:
+    async with server(data := MemoryData()) as (_, mirror, jobs):
+        names = [f"job{number}" for number in range(30)]
+        for name in names:
+            await jobs.put(replace(JOB, name=name), by="me")
+        before = data.revision
+        assert await jobs.delete_ephemeral(dict.fromkeys(names, NOW)) == {}
+        assert not mirror.jobs
+        assert sum(event.value.by == "ephemeral" for event in mirror.audit_events.values()) == len(names)
+        await jobs.purge(dict.fromkeys(names, NOW + 1))
+        assert not [key for key in data.entries if "/edits/" in key]
+        assert data.revision - before <= 6
+
+
+async def test_a_parent_and_a_later_job_of_the_same_name_stay() -> None:
+    async with server(MemoryData()) as (_, mirror, jobs):
+        for name in ("parent", "later", "done"):
+            await jobs.put(replace(JOB, name=name), by="me")
+        await jobs.put(replace(JOB, name="child", parent_job="parent"), by="me")
+        refusals = await jobs.delete_ephemeral({"parent": NOW, "later": NOW - 1, "done": NOW, "gone": NOW})
+        assert {name: type(error) for name, error in refusals.items()} == {"parent": HasDependentsError}
+        assert mirror.jobs.keys() == {"parent", "child", "later"}
+
+
+async def test_a_job_that_another_server_has_just_changed_does_not_keep_the_others() -> None:
+    async with server(data := MemoryData()) as (store, mirror, jobs), server(data) as (_, other_mirror, other):
+        for name in ("changed", "done"):
+            await jobs.put(replace(JOB, name=name), by="me")
+        await other_mirror.wait_for_revision(mirror.revision)
+        commit = store.commit
+
+        async def after_an_edit(guards, operations) -> int:
+            store.commit = commit
+            await other.put(replace(JOB, name="changed", owner="you"), by="you")
+            return await commit(guards, operations)
+
+        store.commit = after_an_edit
+        assert await jobs.delete_ephemeral({"changed": NOW, "done": NOW}) == {}
+        assert not mirror.jobs

@@ -1,0 +1,77 @@
+"""What the mirror and a new leader do to hold many jobs in little memory."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+from msgspec.structs import replace
+
+from dkronpy.cluster.leader.state_sync import apply_change, take_snapshot
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.retention import JobRetention
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.state_table import EncodedState
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.store.contract import Delete, Put
+from tests.support.storage.memory_store import MemoryData
+from tests.unit.storage.catalog.server import JOB, KEYS, NOW, server
+
+WORKING = JobState(adopted=NOW, success_count=3, status=JobStatus.SUCCESS)
+FAILING = replace(WORKING, status=JobStatus.FAILED)
+
+
+@pytest.fixture(autouse=True)
+def encode_all_states(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dkronpy.storage.catalog.mirror.MAX_DECODED_STATES", 0)
+
+
+async def test_similar_jobs_and_their_edits_share_their_values() -> None:
+    async with server(MemoryData()) as (_, mirror, jobs):
+        edits: list[RecordChange] = []
+        mirror.subscribe(edits.extend, KEYS.edit)
+        for name in "ab":
+            job = Job(name, schedule="@daily", tags={"role": "web:1"}, metadata={"id": name}, displayname=name)
+            written = await jobs.put(replace(job, executor_config={"method": "POST", "url": name}), by="me")
+            assert mirror.definitions[name] == written.job.value
+        first, second = mirror.definitions.values()
+        assert first.tags is second.tags
+        assert first.schedule is second.schedule
+        assert first.executor_config["method"] is second.executor_config["method"]
+        assert edits[0].new.job is first
+
+
+async def test_the_indexes_follow_a_job_from_its_creation_to_its_purge() -> None:
+    async with server(MemoryData()) as (store, mirror, jobs):
+
+        async def commit(operation: Put | Delete) -> None:
+            await mirror.wait_for_revision(await store.commit([], [operation]))
+
+        await jobs.put(replace(JOB, disabled=True, shadow=True, retention=JobRetention(count=1)), by="me")
+        assert [*mirror.unadopted] == [*mirror.disabled] == [*mirror.shadows] == [*mirror.with_retention] == ["a"]
+        await commit(Put(KEYS.state("a"), encode(FAILING)))
+        assert (mirror.unadopted, mirror.notable_states) == ({}, {"a": FAILING})
+        await commit(Put(KEYS.state("a"), encode(WORKING)))
+        assert isinstance(mirror.states["a"], EncodedState)
+        assert (mirror.states["a"].value, mirror.notable_states) == (WORKING, {})
+        await jobs.delete("a", by="me")
+        assert [*mirror.unadopted] == ["a"]
+        assert not any([mirror.disabled, mirror.shadows, mirror.with_retention, mirror.definitions])
+        await commit(Delete(KEYS.state("a")))
+        assert not mirror.unadopted
+
+
+async def test_the_echo_of_an_older_state_does_not_replace_the_leaders_newer_one() -> None:
+    async with server(MemoryData()) as (store, mirror, jobs):
+        await jobs.put(JOB, by="me")
+        await mirror.wait_for_revision(await store.commit([], [Put(KEYS.state("a"), encode(WORKING))]))
+        scheduler = SchedulerState(take_snapshot(mirror, {}, NOW), epoch=1, rng=random.Random(1), now=NOW)
+        mirror.subscribe(lambda changes: [apply_change(scheduler, each, fires_suspended=False) for each in changes])
+        assert scheduler.state("a") == WORKING
+        newest = scheduler.states["a"] = replace(WORKING, success_count=5)
+        for state in (replace(WORKING, success_count=4), newest):
+            await mirror.wait_for_revision(await store.commit([], [Put(KEYS.state("a"), encode(state))]))
+            assert scheduler.state("a") == newest
+        assert scheduler.state("a") is mirror.states["a"].value
