@@ -21,8 +21,14 @@ from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
-MAX_BATCH_ITEMS = 200
+MAX_BATCH_ITEMS = 500
 MAX_BATCH_BYTES = 2_000_000
+PAUSE_PER_RESULT_SECONDS = 0.005
+MAX_PAUSE_SECONDS = 0.2
+"""After a batch with several results, more are likely to follow. The writer lets them gather, because each batch costs
+every server flushes to its disk. So batches grow from 200 runs a second on, and single runs don't wait."""
+_MAX_BYTES_BEFORE_PAUSE = 256_000
+"""A batch with more output is not followed by a pause, because nodes wait for its acknowledgement to send more."""
 FIRST_RETRY_SECONDS = 0.05
 MAX_RETRY_SECONDS = 5.0
 FAULT_AFTER_SECONDS = 120.0
@@ -70,6 +76,11 @@ class HistoryWriter:
     def unavailable_seconds(self) -> float:
         """How long writes to the history have been failing, or 0 if they succeed."""
         return 0.0 if self._failure is None else asyncio.get_running_loop().time() - self._failing_since
+
+    @property
+    def backlog(self) -> int:
+        """How many results and pieces of output wait. It is 0 during an outage, which must not delay runs."""
+        return len(self._queue) if self._failure is None else 0
 
     @property
     def fault(self) -> str | None:
@@ -164,6 +175,9 @@ class HistoryWriter:
             self._feed.notify(key)
         for execution in executions:
             self._feed.notify(execution.key)
+        has_room = max(taken, len(self._queue)) < self._batch_limit / 2 and size < _MAX_BYTES_BEFORE_PAUSE
+        if has_room and len(executions) > 1:
+            await asyncio.sleep(min(len(executions) * PAUSE_PER_RESULT_SECONDS, MAX_PAUSE_SECONDS))
 
     async def _write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         """Write executions and output. What the history rejects is left out, so that it can't block the queue."""

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, MutableMapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from copy import copy
 from functools import partial
 from itertools import islice
 
@@ -24,68 +24,88 @@ from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.planner.counters import DigestPosition
 from dkronpy.storage.history.contract import History, HistoryError
+from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 
 OBSERVATIONS_PER_FLUSH = 16
 """A job with this many new observations is written without delay."""
+OBSERVATIONS_PER_BUSY_FLUSH = 64
+"""The same while more jobs have changed than a round can write."""
+JOBS_PER_SECOND = 25
+"""A round writes this many jobs for each second of the history's `statistics_delay_seconds`. Rewriting a job's digests
+costs more than recording a run, so with more jobs, each one is written less often."""
 JOBS_PER_WRITE = 100
 JOBS_PER_PAGE = 500
-JOBS_PER_YIELD = 2000
 RETRY_DELAY_SECONDS = 2.0
 
+_Version = tuple[int, int]
+"""A value of `RunStatistics.version`."""
 
-@dataclass(frozen=True, slots=True)
-class _StoredStatistics:
+
+class _StoredStatistics(msgspec.Struct, array_like=True, gc=False):
     """A summary of a job's statistics in the history. `values` has their quantiles."""
 
-    version: tuple[int, int]
+    version: _Version
     observed: int
     values: QuantileValues
 
 
+_decode_summary = msgspec.msgpack.Decoder(_StoredStatistics).decode
+
+
 class StatisticsWriter:
-    """Folds observations into the history. `on_folded` learns which observations later commits may drop."""
+    """Folds observations into the history. `on_folded` learns which observations later commits may drop.
+
+    `states` has the scheduler's current job states. They are all committed when this object is made, but later they
+    also have the changes of the step that is being committed."""
 
     def __init__(
         self,
         history: History,
         quantiles: Sequence[float],
         jobs: Mapping[str, Job],
-        states: Mapping[str, JobState],
+        states: MutableMapping[str, JobState],
         on_folded: Callable[[str, DigestPosition], None],
     ) -> None:
         self._history = history
         self._quantiles = quantiles
         self._jobs = jobs
-        self._states = dict(states)
-        self._on_folded = on_folded
-        self._in_history: dict[str, _StoredStatistics] = {}
+        self._states = states
+        self._unchecked_states: MutableMapping[str, JobState] | None = copy(states)
+        """The committed states, until the statistics in the history have been read."""
         self._loaded = False
-        self._due: dict[str, float] = {}
-        """The event loop time by which each job with outdated stored statistics has to be written, earliest first."""
-        self._full: dict[str, None] = {}
-        """Jobs that have enough observations to be written at once."""
+        self._on_folded = on_folded
+        self._summaries: dict[str, bytes] = {}
+        """Each job's `_StoredStatistics`, encoded to save memory."""
+        self._changed: dict[str, _Version] = {}
+        """The committed version of each job whose statistics the history lacks, in the order of their first change."""
+        self._due: dict[str, None] = {}
+        """The changed jobs that are to be written at once."""
+        self._jobs_per_round = max(int(JOBS_PER_SECOND * history.statistics_delay_seconds), JOBS_PER_WRITE)
+        self._next_round = 0.0
+        """The event loop time at which the oldest changes become due."""
         self._rows: dict[str, JobRow] = {}
         self._wake = asyncio.Event()
         self.write_lock = asyncio.Lock()
         """Deleting a job's history takes this lock too, so that a write in progress can't bring statistics back."""
 
     def on_commit(self, states: Mapping[str, JobState | None]) -> None:
-        """Take over the job states of a commit. None means that the job was deleted."""
+        """Take note of the job states of a commit. None means that the job was deleted."""
         for name, state in states.items():
             self._rows.pop(name, None)
             if state is None:
-                for table in (self._states, self._in_history, self._due, self._full):
+                for table in (self._summaries, self._changed, self._due):
                     table.pop(name, None)
-            else:
-                self._states[name] = state
+            elif self._unchecked_states is None:
                 self._schedule_write(name, state)
+            else:
+                self._unchecked_states[name] = state
 
     @property
     def is_behind(self) -> bool:
         """Whether the history lacks committed statistics, or has not been read yet."""
-        return bool(self._due) or not self._loaded
+        return bool(self._changed) or not self._loaded
 
     def rows(self, jobs: Iterable[str]) -> list[JobRow]:
         """Return the metric rows of the given jobs, leaving out jobs without a state."""
@@ -102,83 +122,92 @@ class StatisticsWriter:
     async def run(self) -> None:
         """Read the statistics in the history, then write changes, until cancelled."""
         await self._retry(self._load)
+        loop = asyncio.get_running_loop()
         while True:
             self._wake.clear()
-            if names := self._due_jobs():
-                await self._retry(partial(self._write, names))
+            if self._changed and loop.time() >= self._next_round:
+                self._next_round = loop.time() + self._history.statistics_delay_seconds
+                self._due.update(dict.fromkeys(islice(self._changed, self._jobs_per_round)))
+            if self._due:
+                await self._retry(partial(self._write, list(islice(self._due, JOBS_PER_WRITE))))
                 continue
-            first = next(iter(self._due.values()), None)
             with suppress(TimeoutError):
-                async with asyncio.timeout_at(first):
+                async with asyncio.timeout_at(self._next_round if self._changed else None):
                     await self._wake.wait()
 
-    def _schedule_write(self, name: str, state: JobState) -> None:
-        """Remember to write the job's statistics if the history lacks them."""
-        statistics = state.figures
-        stored = self._in_history.get(name)
-        is_stored = not statistics.changes if stored is None else stored.version >= statistics.version
-        if is_stored:
-            return
-        self._due.setdefault(name, asyncio.get_running_loop().time() + self._history.statistics_delay_seconds)
-        folded_count = stored.observed if stored is not None and stored.version[0] == statistics.origin else 0
-        if statistics.observed - folded_count >= OBSERVATIONS_PER_FLUSH and name not in self._full:
-            self._full[name] = None
-            self._wake.set()
-        elif len(self._due) == 1:
-            self._wake.set()
+    def _stored(self, name: str) -> _StoredStatistics | None:
+        summary = self._summaries.get(name)
+        return None if summary is None else _decode_summary(summary)
 
-    def _due_jobs(self) -> list[str]:
-        names = list(islice(self._full, JOBS_PER_WRITE))
-        now = asyncio.get_running_loop().time()
-        for name, due in self._due.items():
-            if due > now or len(names) == JOBS_PER_WRITE:
-                break
-            if name not in self._full:
-                names.append(name)
-        return names
+    def _schedule_write(self, name: str, state: JobState) -> None:
+        """Remember to write the statistics of a committed state if the history lacks them."""
+        statistics = state.figures
+        version = statistics.version
+        if self._changed.get(name) == version:  # most commits only start a run
+            return
+        stored = self._stored(name)
+        is_stored = not statistics.changes if stored is None else stored.version >= version
+        if is_stored or state.spent or state.kept:  # The history of a finished ephemeral job is about to be deleted.
+            self._changed.pop(name, None)
+            return
+        if not self._changed:
+            self._next_round = asyncio.get_running_loop().time() + self._history.statistics_delay_seconds
+            self._wake.set()
+        self._changed[name] = version
+        folded_count = stored.observed if stored is not None and stored.version[0] == statistics.origin else 0
+        is_busy = len(self._changed) > self._jobs_per_round
+        if statistics.observed - folded_count >= (OBSERVATIONS_PER_BUSY_FLUSH if is_busy else OBSERVATIONS_PER_FLUSH):
+            self._due[name] = None
+            self._wake.set()
 
     async def _load(self) -> None:
         await self._history.catch_up()
         after = ""
         while True:
             page = await self._history.list_statistics(after=after, limit=JOBS_PER_PAGE)
-            known = [record for record in page if record.job in self._states]
-            self._remember(known, await asyncio.to_thread(_summarize, known, self._quantiles))
+            await self._remember(page)
             if len(page) < JOBS_PER_PAGE:
                 break
             after = page[-1].job
-        for number, name in enumerate(list(self._states)):
-            if not number % JOBS_PER_YIELD:
-                await asyncio.sleep(0)
-            if (state := self._states.get(name)) is not None:
+        states = self._unchecked_states or {}
+        self._unchecked_states = None
+        async for name, state in cooperatively(states.items()):
+            if name not in self._changed:
                 self._schedule_write(name, state)
         self._loaded = True
         self._rows.clear()
 
     async def _write(self, names: Sequence[str]) -> None:
         async with self.write_lock:
-            states = {name: self._states[name] for name in names if name in self._states}
+            states = {name: state for name in names if (state := self._changed_state(name)) is not None}
             older = await self._history.get_statistics(states.keys())
             jobs = {name: self._jobs.get(name) or Job(name) for name in states}
             new = await asyncio.to_thread(_fold_jobs, states, older, jobs)
             await self._history.write_statistics(new)
-            self._remember(new, await asyncio.to_thread(_summarize, new, self._quantiles))
+            await self._remember(new)
             for name in names:
+                state = self._changed_state(name)
+                self._changed.pop(name, None)
                 self._due.pop(name, None)
-                self._full.pop(name, None)
-                if (state := self._states.get(name)) is not None:
+                if state is not None:
                     self._schedule_write(name, state)
 
-    def _remember(self, statistics: Sequence[JobStatistics], read: Sequence[_StoredStatistics]) -> None:
-        for record, stored in zip(statistics, read, strict=True):
+    def _changed_state(self, name: str) -> JobState | None:
+        """Return a changed job's state, unless its statistics are being committed. `on_commit` then follows."""
+        state = self._states.get(name)
+        return state if state is not None and state.figures.version == self._changed.get(name) else None
+
+    async def _remember(self, statistics: Sequence[JobStatistics]) -> None:
+        summaries = await asyncio.to_thread(_summarize, statistics, self._quantiles)
+        for record, summary in zip(statistics, summaries, strict=True):
             if record.job in self._states:
-                self._in_history[record.job] = stored
+                self._summaries[record.job] = summary
                 self._rows.pop(record.job, None)
                 self._on_folded(record.job, (record.figures.origin, record.figures.observed))
 
     def _row(self, name: str, state: JobState) -> JobRow:
         statistics = state.figures
-        stored = self._in_history.get(name)
+        stored = self._stored(name)
         values: QuantileValues | None = ((), ())
         if statistics.first_recent == 1 or (stored is None and self._loaded):
             values = None
@@ -227,8 +256,9 @@ def _fold(name: str, digest: bytes, values: Collection[float]) -> bytes:
         return add_to_digest(b"", list(values))
 
 
-def _summarize(statistics: Iterable[JobStatistics], quantiles: Sequence[float]) -> list[_StoredStatistics]:
-    return [
+def _summarize(statistics: Iterable[JobStatistics], quantiles: Sequence[float]) -> list[bytes]:
+    summaries = (
         _StoredStatistics(record.figures.version, record.figures.observed, stored_quantiles(record, quantiles))
         for record in statistics
-    ]
+    )
+    return [msgspec.msgpack.encode(summary) for summary in summaries]

@@ -164,5 +164,9 @@ HistoryChange = (
     | WriteAuditEvents
     | PruneAuditEvents
 )
-ApplyChange = Callable[[HistoryChange], Awaitable[int | None]]
-"""A function that applies a change, and returns its result once the change is durable."""
+ApplyChanges = Callable[[Sequence[HistoryChange]], Awaitable[Sequence[int | None]]]
+"""A function that applies changes in order, and returns their results once they are durable."""
+
+
+async def apply_all(changes: Sequence[HistoryChange], tables: Tables) -> list[int | None]:
+    return [await change.apply(tables) for change in changes]

@@ -67,7 +67,7 @@ class AuditLog(ABC):
 
     @abstractmethod
     async def prune(self, before: str) -> None:
-        """Delete events with ids below `before`. One call may stop after a few thousand. Raises HistoryError."""
+        """Delete events with ids below `before`. One call may stop after many thousands. Raises HistoryError."""
 
 
 # ---- Cursors: opaque texts that hold the position of the last execution listed.
@@ -354,7 +354,8 @@ class History(ABC):
         self, retention: RetentionPolicy, *, overrides: RetentionByJob = NO_OVERRIDES, now: TimeNs, batch: int = 1000
     ) -> bool:
         """Delete one small batch of executions that are no longer kept, and return whether more may remain. `overrides`
-        has the policies of jobs that set their own, and `retention` applies to all other jobs."""
+        has the policies of jobs that set their own, and `retention` applies to all other jobs. If hundreds of jobs have
+        new executions, some of them may be left for the calls after the next result False."""
 
     @abstractmethod
     async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:

@@ -7,6 +7,8 @@ from abc import abstractmethod
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
+from operator import methodcaller
 from typing import Any
 
 from dkronpy.core.model.auth.audit import AuditEvent
@@ -36,7 +38,7 @@ from dkronpy.storage.history.contract import (
 from dkronpy.storage.history.output import MAX_OUTPUT_LIMIT_BYTES, read_output, read_tails
 from dkronpy.storage.history.pruning import Pruner, TransactionRunner
 from dkronpy.storage.history.rules import count_by_day, newest_first, recent_dates, time_range_of_days
-from dkronpy.storage.history.tables import IndexProgress, T, Tables, Work
+from dkronpy.storage.history.tables import IndexProgress, T, Work
 from dkronpy.storage.history.text import Needle
 from dkronpy.util.tasks import translate_spurious_cancel
 
@@ -144,18 +146,18 @@ class HistoryWriteQueue:
 class DatabaseAuditLog(AuditLog):
     """The audit log in a database. `read` and `change` run its work in the transactions of the history."""
 
-    def __init__(self, read: TransactionRunner, change: changes.ApplyChange) -> None:
+    def __init__(self, read: TransactionRunner, change: changes.ApplyChanges) -> None:
         self._read = read
         self._change = change
 
     async def write(self, events: Mapping[str, AuditEvent]) -> None:
-        await self._change(changes.WriteAuditEvents(dict(events)))
+        await self._change([changes.WriteAuditEvents(dict(events))])
 
     async def list_newest(self, query: AuditQuery, limit: int) -> Sequence[AuditEventWithId]:
         return await self._read(lambda tables: tables.audit_log.list_newest(query, limit))
 
     async def prune(self, before: str) -> None:
-        await self._change(changes.PruneAuditEvents(before))
+        await self._change([changes.PruneAuditEvents(before)])
 
 
 # ---- A history in a database. A database provides `Tables` and a way to run work in transactions.
@@ -169,9 +171,9 @@ _EXECUTIONS_PER_MOVE = 25
 class DatabaseHistory(History):
     def __init__(self, output_limit: OutputLimit) -> None:
         self._output_limit = output_limit
-        self._pruner = Pruner(self._read, self._apply_change)
+        self._pruner = Pruner(self._read_for_pruning, self._apply_changes)
         self._index_progress = IndexProgress()
-        self.audit_log = DatabaseAuditLog(self._read, self._apply_change)
+        self.audit_log = DatabaseAuditLog(self._read, self._apply_changes)
 
     def output_limit(self, job: str) -> int:
         return min(self._output_limit(job), MAX_OUTPUT_LIMIT_BYTES)
@@ -182,25 +184,27 @@ class DatabaseHistory(History):
 
     @abstractmethod
     async def _write(self, work: Work[T]) -> T:
-        """Do work in a transaction that no other write overlaps. Return its result once it is durable."""
+        """Do work in a transaction that no other write overlaps. Return its result once it is durable. `work` and its
+        result can be pickled, so that another process can do it."""
+
+    async def _read_for_pruning(self, work: Work[T]) -> T:
+        """Do work that only reads, and that can be pickled."""
+        return await self._read(work)
 
     async def _submit_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        """Call `_record` in a transaction. A subclass may combine this with other waiting writes."""
-        await self._write(lambda tables: self._record(tables, executions, chunks))
-
-    async def _record(self, tables: Tables, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await self._build_write(executions, chunks).apply(tables)
+        """Record executions and chunks. A subclass may combine this with other waiting writes."""
+        await self._apply_changes([self._build_write(executions, chunks)])
 
     def _build_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> changes.WriteRuns:
         return changes.WriteRuns(executions, chunks, {chunk.job: self.output_limit(chunk.job) for chunk in chunks})
 
-    async def _apply_change(self, change: changes.HistoryChange) -> int | None:
-        """Make a change in a transaction. Return its result once it is durable."""
-        return await self._write(change.apply)
+    async def _apply_changes(self, batch: Sequence[changes.HistoryChange]) -> Sequence[int | None]:
+        """Implement `ApplyChanges`."""
+        return await self._write(partial(changes.apply_all, batch))
 
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         await self._submit_write(executions, chunks)
-        self._pruner.mark_changed(execution.job for execution in executions)
+        self._pruner.mark_changed([execution.job for execution in executions])
 
     async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None:
         key = (job, group, attempt, node)
@@ -226,8 +230,7 @@ class DatabaseHistory(History):
         return ExecutionSlice(tuple(candidates), None if last is None else encode_position(last))
 
     async def update_text_index(self) -> bool:
-        progress = self._index_progress
-        self._index_progress, more = await self._write(lambda tables: tables.update_text_index(progress))
+        self._index_progress, more = await self._write(methodcaller("update_text_index", self._index_progress))
         return more
 
     async def count(self, query: ExecutionQuery) -> int:
@@ -244,7 +247,7 @@ class DatabaseHistory(History):
         return await self._read(lambda tables: read_tails(tables, lengths))
 
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
-        await self._apply_change(changes.ReplaceOutput((job, group, attempt, node), text, size))
+        await self._apply_changes([changes.ReplaceOutput((job, group, attempt, node), text, size)])
 
     async def daily_counts(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
         dates = recent_dates(days, today)
@@ -258,34 +261,35 @@ class DatabaseHistory(History):
         return [counts.get(day) or DayCount(day, 0, 0) for day in dates]
 
     async def delete(self, job: str, *, until: TimeNs) -> int:
-        await self._apply_change(changes.DeleteStatistics(job, until))
-        deleted = 0
-        while batch := await self._apply_change(changes.DeleteRuns(job, until, _EXECUTIONS_PER_TRANSACTION)):
-            deleted += batch
+        # The second deletion shows whether anything is left, so most jobs need only one transaction.
+        runs = changes.DeleteRuns(job, until, _EXECUTIONS_PER_TRANSACTION)
+        _, first, last = await self._apply_changes([changes.DeleteStatistics(job, until), runs, runs])
+        deleted = first or 0
+        while last:
+            deleted += last
+            (last,) = await self._apply_changes([runs])
+        self._pruner.mark_due(job)
         return deleted
 
     async def move(self, keys: Sequence[ExecutionKey], job: str) -> None:
         for start in range(0, len(keys), _EXECUTIONS_PER_MOVE):
-            await self._apply_change(changes.MoveRuns(keys[start : start + _EXECUTIONS_PER_MOVE], job))
-        self._pruner.mark_changed([job])
+            await self._apply_changes([changes.MoveRuns(keys[start : start + _EXECUTIONS_PER_MOVE], job)])
+        self._pruner.mark_changed([job] * len(keys))
 
     async def rewrite(self, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
         pairs = list(records.items())
         for start in range(0, len(pairs), _EXECUTIONS_PER_TRANSACTION):
-            await self._apply_change(changes.RewriteFires(job, pairs[start : start + _EXECUTIONS_PER_TRANSACTION]))
+            await self._apply_changes([changes.RewriteFires(job, pairs[start : start + _EXECUTIONS_PER_TRANSACTION])])
         self._pruner.mark_changed([job])
 
     async def prune(
         self, retention: RetentionPolicy, *, overrides: RetentionByJob = NO_OVERRIDES, now: TimeNs, batch: int = 1000
     ) -> bool:
-        for remaining in range(batch, 0, -_EXECUTIONS_PER_TRANSACTION):
-            if not await self._pruner.prune(retention, overrides, now, min(remaining, _EXECUTIONS_PER_TRANSACTION)):
-                return False
-        return True
+        return await self._pruner.prune(retention, overrides, now, batch)
 
     async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         if statistics:
-            await self._apply_change(changes.WriteStatistics(statistics))
+            await self._apply_changes([changes.WriteStatistics(statistics)])
 
     async def get_statistics(self, jobs: Collection[str]) -> dict[str, JobStatistics]:
         records = await self._read(lambda tables: tables.get_statistics(jobs)) if jobs else []

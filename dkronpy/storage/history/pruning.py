@@ -1,20 +1,31 @@
-"""Applies the retention policy to a history in a database. It deletes old executions in small batches, and avoids
-reading every job each time."""
+"""Applies the retention policy to a history in a database. It checks many jobs in one read, and deletes their old
+executions in one transaction.
+
+A check costs as much as recording several runs, and a job's oldest runs share their pages in the database. So when many
+jobs are running, each one is only checked after several runs."""
 
 from __future__ import annotations
 
-import asyncio
 import heapq
-from collections.abc import Awaitable, Iterable
+from collections.abc import Awaitable, Sequence
+from functools import partial
 from itertools import islice
-from typing import Protocol
+from typing import Final, NamedTuple, Protocol
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history.changes import ApplyChange, MergeFires, RemoveRuns
-from dkronpy.storage.history.contract import RetentionByJob, RetentionPolicy
+from dkronpy.storage.history.changes import ApplyChanges, HistoryChange, MergeFires, RemoveRuns
+from dkronpy.storage.history.contract import NO_OVERRIDES, RetentionByJob, RetentionPolicy
 from dkronpy.storage.history.rules import RAN_STATES, age_limits, count_limits
-from dkronpy.storage.history.tables import States, T, Tables, Work
+from dkronpy.storage.history.tables import T, Tables, Work
+
+MAX_UNCHECKED_EXECUTIONS: Final = 20
+"""A job with this many new executions is checked in the next round."""
+EARLY_CHECKS_PER_ROUND: Final = 200
+"""A round also checks this many jobs with fewer new executions, those that have waited longest."""
+_MAX_JOBS_PER_READ: Final = 100
+_MAX_EXECUTIONS_BETWEEN_CALLS: Final = 200_000
+"""More show that another server prunes. This one then stops collecting the names of jobs, which would pile up."""
 
 
 class TransactionRunner(Protocol):
@@ -24,132 +35,187 @@ class TransactionRunner(Protocol):
 
 
 class Pruner:
-    """Checks each job once, and after that only jobs that have new executions or an execution that has become too old.
-    A job whose check fails is checked again. Only one task at a time may use the pruner."""
+    """Checks each job once, and after that only jobs that have new executions, a new policy, or an execution that has
+    become too old. A round lasts until `prune` returns False. Only one task at a time may call that method."""
 
-    def __init__(self, read: TransactionRunner, change: ApplyChange) -> None:
+    def __init__(self, read: TransactionRunner, change: ApplyChanges) -> None:
         self._read = read
         self._change = change
-        self.concurrency = 1
-        """The number of jobs that are checked at the same time, so that their deletions can share a slow commit."""
-        self._to_check: dict[str, None] = {}
+        self._unchecked: dict[str, int] = {}
+        """The number of each job's new executions, by the time of the first one."""
+        self._due: dict[str, None] = {}
+        """The jobs that have to be checked before the round ends."""
+        self._is_in_round = False
+        self._executions_since_call = 0
+        self._jobs_per_read = _MAX_JOBS_PER_READ
         self._expires_at: dict[str, TimeNs] = {}
         self._expiry_heap: list[tuple[TimeNs, str]] = []
         """A heap of (time, job): when each job's next execution expires. Entries not in `_expires_at` are outdated."""
-        self._policy: tuple[RetentionPolicy, RetentionByJob] | None = None
+        self._retention: RetentionPolicy | None = None
+        """The default policy of the last call, or None if the next call has to check all jobs."""
+        self._overrides = NO_OVERRIDES
         self._scan_position: str | None = ""
-        """The last job that the scan of all jobs has reached, or None at its end. A new policy restarts the scan."""
+        """The last job that the scan of all jobs has reached, or None at its end. A new default restarts the scan."""
 
-    def mark_changed(self, jobs: Iterable[str]) -> None:
-        """Check `jobs` in the next call, because they have new executions."""
-        self._to_check.update(dict.fromkeys(jobs))
+    def mark_changed(self, jobs: Sequence[str]) -> None:
+        """Count a new execution for each item of `jobs`."""
+        self._executions_since_call += len(jobs)
+        if self._executions_since_call > _MAX_EXECUTIONS_BETWEEN_CALLS:
+            self.check_all()
+        if self._retention is None:
+            return
+        for job in jobs:
+            count = self._unchecked[job] = self._unchecked.get(job, 0) + 1
+            if count == MAX_UNCHECKED_EXECUTIONS:
+                self._due[job] = None
+
+    def mark_due(self, job: str) -> None:
+        """Check a job in the next round. If it has no executions left, that makes the pruner forget it."""
+        self._due[job] = None
 
     def check_all(self) -> None:
         """Check every job again: any of them may have changed."""
-        self._policy = None
+        self._retention = None
+        self._unchecked.clear()
+        self._due.clear()
 
     async def prune(self, retention: RetentionPolicy, overrides: RetentionByJob, now: TimeNs, batch: int) -> bool:
         """Do one batch of `History.prune`. Each deleted execution counts against `batch`, and each checked job counts
-        at least once. Jobs that are checked concurrently may each use up the rest of the batch."""
-        if self._policy != (retention, overrides):
-            self._policy = (retention, dict(overrides))
-            self._scan_position = ""
+        at least once."""
+        self._executions_since_call = 0
+        self._adopt_policies(retention, overrides)
+        if not self._is_in_round:
+            self._due.update(dict.fromkeys(islice(self._unchecked, EARLY_CHECKS_PER_ROUND)))
+            self._is_in_round = True
         while self._expiry_heap and self._expiry_heap[0][0] < now:
             when, job = heapq.heappop(self._expiry_heap)
             if self._expires_at.get(job) == when:
                 del self._expires_at[job]
-                self._to_check[job] = None
+                if job not in self._unchecked:  # otherwise its turn comes anyway
+                    self._due[job] = None
         budget = batch
         while budget > 0:
-            jobs = await self._next_jobs(min(self.concurrency, budget))
+            jobs = await self._next_jobs(min(self._jobs_per_read, budget))
             if not jobs:
+                self._is_in_round = False
                 return False
-            checks = [self._check(job, overrides.get(job, retention), now, budget) for job in jobs]
-            # An error is only raised once all checks have ended, so that no check outlives this call.
-            for pruned in await asyncio.gather(*checks, return_exceptions=True):
-                if isinstance(pruned, BaseException):
-                    raise pruned
-                budget -= max(pruned, 1)
+            budget -= await self._check({job: overrides.get(job, retention) for job in jobs}, now, budget)
         return True
 
+    def _adopt_policies(self, retention: RetentionPolicy, overrides: RetentionByJob) -> None:
+        if self._retention != retention:
+            self._retention = retention
+            self._scan_position = ""
+        if self._overrides != overrides:
+            old = self._overrides
+            self._due.update((job, None) for job in (*old, *overrides) if old.get(job) != overrides.get(job))
+            self._overrides = dict(overrides)
+
     async def _next_jobs(self, number: int) -> list[str]:
-        """Return the next jobs to check: first jobs with changes, then jobs that the scan has not reached yet."""
-        while len(self._to_check) < number and self._scan_position is not None:
-            self._scan_position = await self._read(lambda tables, after=self._scan_position: tables.next_job(after))
-            if self._scan_position is not None:
-                self._to_check[self._scan_position] = None
-        return list(islice(self._to_check, number))
+        """Return the next jobs to check: first those that are due, then those that the scan has not reached yet."""
+        if not self._due and self._scan_position is not None:
+            jobs = await self._read(partial(_list_jobs, self._scan_position, number))
+            self._scan_position = jobs[-1] if len(jobs) == number else None
+            self._due.update(dict.fromkeys(jobs))
+        return list(islice(self._due, number))
 
-    async def _check(self, job: str, policy: RetentionPolicy, now: TimeNs, batch: int) -> int:
-        # The job is removed first, so that a write during the check can add it again.
-        del self._to_check[job]
-        pruned = batch
+    async def _check(self, policies: RetentionByJob, now: TimeNs, budget: int) -> int:
+        """Prune these jobs, and return how much of the budget that has used. Jobs that are not finished stay due."""
+        # The jobs are removed first, so that a write during the check can add them again.
+        for job in policies:
+            del self._due[job]
+            self._unchecked.pop(job, None)
+        unfinished = dict.fromkeys(policies)
         try:
-            pruned = await self._prune_job(job, policy, now, batch)
+            found = await self._read(partial(_find_surplus_of_jobs, policies, now, budget))
+            if changes := _to_changes(found):
+                await self._change(changes)
+        except Exception:
+            self._jobs_per_read = 1  # A job with a damaged record must not hold up the others.
+            raise
+        else:
+            self._jobs_per_read = min(2 * self._jobs_per_read, _MAX_JOBS_PER_READ)
+            for surplus in found:
+                if surplus.is_complete:
+                    del unfinished[surplus.job]
+                    self._schedule_expiry(surplus.job, surplus.next_expiry)
         finally:
-            if pruned >= batch:  # there may be more, or it failed
-                self._to_check[job] = None
-        return pruned
+            self._due.update(unfinished)
+        return sum(surplus.cost for surplus in found)
 
-    async def _prune_job(self, job: str, policy: RetentionPolicy, now: TimeNs, batch: int) -> int:
-        """Delete at most `batch` of the job's executions that `policy` does not keep; return their number."""
-        budget = batch
-        for age, states in age_limits(policy):
-            if age is not None:
-                budget -= await self._delete_ended_before(job, now - age, states, budget)
-        for count, counted, deleted in count_limits(policy):
-            group = await self._read(lambda tables, states=counted, count=count: tables.nth_group(job, states, count))
-            budget -= await self._delete_until(job, group, deleted, budget)
-        if policy.size is not None:
-            size = policy.size
-            group = await self._read(lambda tables: tables.newest_group_over_size(job, size, policy.output))
-            budget -= await self._delete_until(job, group, RAN_STATES, budget)
-        if budget > 0:
-            budget -= await self._merge(job, policy.count, budget)
-        if budget > 0:
-            await self._schedule_expiry(job, policy)
-        return batch - budget
+    def _schedule_expiry(self, job: str, when: TimeNs | None) -> None:
+        if when is None:
+            self._expires_at.pop(job, None)
+        elif when != self._expires_at.get(job):
+            self._expires_at[job] = when
+            heapq.heappush(self._expiry_heap, (when, job))
+        if len(self._expiry_heap) > 2 * len(self._expires_at):  # Outdated entries would stay for the whole age limit.
+            self._expiry_heap = [(time, name) for name, time in self._expires_at.items()]
+            heapq.heapify(self._expiry_heap)
 
-    async def _delete_ended_before(self, job: str, before: TimeNs, states: States, limit: int) -> int:
-        return await self._delete(lambda tables: tables.keys_ended_before(job, states, before, limit), limit)
 
-    async def _delete_until(self, job: str, group: int | None, states: States, limit: int) -> int:
-        if group is None:
-            return 0
-        return await self._delete(lambda tables: tables.oldest_keys(job, states, group, limit), limit)
+# ---- Finds what the retention no longer keeps. These functions only read.
 
-    async def _delete(self, find: Work[list[ExecutionKey]], limit: int) -> int:
-        """Delete the executions that `find` returns; return their number."""
-        if limit <= 0:
-            return 0
-        keys = await self._read(find)
+
+class _Surplus(NamedTuple):
+    """The executions of a job to delete, and the groups of its skipped or missed fires to merge. Unless `is_complete`,
+    the job has to be checked again afterwards. No execution that stays becomes too old before `next_expiry`."""
+
+    job: str
+    keys: Sequence[ExecutionKey]
+    groups: Sequence[int] = ()
+    is_complete: bool = False
+    next_expiry: TimeNs | None = None
+
+    @property
+    def cost(self) -> int:
+        return max(len(self.keys) + len(self.groups), 1)
+
+
+def _to_changes(found: Sequence[_Surplus]) -> list[HistoryChange]:
+    keys = [key for surplus in found for key in surplus.keys]
+    merges = [MergeFires(surplus.job, surplus.groups) for surplus in found if surplus.groups]
+    return [RemoveRuns(keys), *merges] if keys else [*merges]
+
+
+async def _list_jobs(after: str, number: int, tables: Tables) -> list[str]:
+    jobs: list[str] = []
+    while len(jobs) < number and (job := await tables.next_job(jobs[-1] if jobs else after)) is not None:
+        jobs.append(job)
+    return jobs
+
+
+async def _find_surplus_of_jobs(policies: RetentionByJob, now: TimeNs, budget: int, tables: Tables) -> list[_Surplus]:
+    """Check one job after the other, until the budget is used up."""
+    merge_limits = await tables.merge_limits(policies)
+    found: list[_Surplus] = []
+    for job, policy in policies.items():
+        found.append(await _find_surplus(tables, job, policy, merge_limits.get(job, -1), now, budget))
+        budget -= found[-1].cost
+        if budget <= 0:
+            break
+    return found
+
+
+async def _find_surplus(
+    tables: Tables, job: str, policy: RetentionPolicy, merge_limit: int, now: TimeNs, limit: int
+) -> _Surplus:
+    """Find up to `limit` records. The limits apply in the order age, count, size, each to what the others have left."""
+    ages = [(age, states) for age, states in age_limits(policy) if age is not None]
+    keys = [key for age, states in ages for key in await tables.keys_ended_before(job, states, now - age, limit)]
+    if keys:
+        return _Surplus(job, keys[:limit])
+    for count, counted, deleted in count_limits(policy):
+        if (group := await tables.nth_group(job, counted, count)) is not None:
+            keys += await tables.oldest_keys(job, deleted, group, limit)
+    if policy.size is not None:
         if keys:
-            await self._change(RemoveRuns(keys))
-        return len(keys)
-
-    async def _merge(self, job: str, count: int, limit: int) -> int:
-        """Merge the records of skipped or missed fires with their neighbours, except for the newest `count` records.
-        Handle at most `limit` fires, and return their number."""
-
-        async def unmerged(tables: Tables) -> list[int]:
-            merge_limit = (await tables.merge_limits([job])).get(job, -1)
-            return await tables.unmerged_groups(job, merge_limit)
-
-        groups = await self._read(unmerged)
-        merging = groups[: max(len(groups) - count, 0)][:limit]
-        if merging:
-            await self._change(MergeFires(job, merging))
-        return len(merging)
-
-    async def _schedule_expiry(self, job: str, policy: RetentionPolicy) -> None:
-        """Schedule a check for the time at which the job's next execution becomes too old."""
-        due: list[int] = []
-        for age, states in age_limits(policy):
-            if age is not None:
-                first = await self._read(lambda tables, states=states: tables.first_end(job, states))
-                if first is not None:
-                    due.append(first + age)
-        self._expires_at.pop(job, None)
-        if due:
-            self._expires_at[job] = min(due)
-            heapq.heappush(self._expiry_heap, (min(due), job))
+            return _Surplus(job, keys[:limit])
+        if (group := await tables.newest_group_over_size(job, policy.size, policy.output)) is not None:
+            keys = await tables.oldest_keys(job, RAN_STATES, group, limit)
+    unmerged = await tables.unmerged_groups(job, merge_limit)
+    groups = unmerged[: max(len(unmerged) - policy.count, 0)]
+    if len(keys) + len(groups) >= limit:
+        return _Surplus(job, keys[:limit], groups[: max(limit - len(keys), 0)])
+    ends = [first + age for age, states in ages if (first := await tables.first_end(job, states)) is not None]
+    return _Surplus(job, keys, groups, is_complete=True, next_expiry=min(ends, default=None))

@@ -232,4 +232,4 @@ class ServerHistory(DatabaseHistory, Generic[C]):
         await self._write_queue.write(executions, chunks)
 
     async def _record_all(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await self._run_with_retry(lambda tables: self._record(tables, executions, chunks), writing=True)
+        await self._run_with_retry(self._build_write(executions, chunks).apply, writing=True)

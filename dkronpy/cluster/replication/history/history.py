@@ -33,9 +33,6 @@ __all__ = ["PATH", "ReplicatedHistory"]
 
 log = logging.getLogger(__name__)
 
-_MAX_CONCURRENT_PRUNES = 32
-"""The number of jobs whose old executions are deleted concurrently while changes go through the log."""
-
 
 @dataclass(frozen=True, slots=True)
 class _LogWorkers:
@@ -169,7 +166,6 @@ class ReplicatedHistory(SqliteHistory):
         self._alone = alone
         self._workers = None
         self._started_workers = None
-        self._pruner.concurrency = 1 if era is None else _MAX_CONCURRENT_PRUNES
         if era is not None:
             history_log = HistoryLog(self._log_store, era)
             follower = LogFollower(history_log, self._file, self._name, self._peer_addresses, self.up_to_date)
@@ -217,16 +213,16 @@ class ReplicatedHistory(SqliteHistory):
         with nullcontext() if self._alone else self._file.recording_damage():
             return await super()._write(work)
 
-    async def _submit_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+    async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         if self._alone:
-            await super()._submit_write(executions, chunks)
-        else:
-            await self._apply_change(drop_truncated_chunks(self._build_write(executions, chunks)))
+            await super().write(executions, chunks)
+        else:  # `_on_applied` tells the pruner
+            await self._apply_changes([drop_truncated_chunks(self._build_write(executions, chunks))])
 
-    async def _apply_change(self, change: HistoryChange) -> int | None:
+    async def _apply_changes(self, batch: Sequence[HistoryChange]) -> Sequence[int | None]:
         if self._alone:
-            return await super()._apply_change(change)
-        return await self._require_workers().writer.write(change)
+            return await super()._apply_changes(batch)
+        return await self._require_workers().writer.write(batch)
 
     async def catch_up(self) -> None:
         if self._alone:
@@ -255,7 +251,7 @@ class ReplicatedHistory(SqliteHistory):
             if isinstance(change, RewriteFires):
                 self._pruner.mark_changed([change.job])
             elif isinstance(change, WriteRuns):
-                self._pruner.mark_changed(execution.job for execution in change.executions)
+                self._pruner.mark_changed([execution.job for execution in change.executions])
                 for key in {record.key for record in (*change.chunks, *change.executions)}:
                     for listener in self._listeners:
                         listener(key)

@@ -10,6 +10,7 @@ import os
 from collections.abc import Callable, Generator, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from sqlite3 import Connection, DataError, IntegrityError
 from typing import Final
@@ -116,7 +117,7 @@ class ReplicaFile:
 
     async def apply(self, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPosition, list[AppliedPart]]:
         """Apply the numbered entries that the file lacks, in one transaction. Return its position and the new parts."""
-        position, parts = await self._database.write(lambda connection: _apply(connection, entries))
+        position, parts = await self._database.write(partial(_apply, entries), is_portable=True)
         self._on_applied([change for part in parts for change in part.changes])
         return position, parts
 
@@ -205,7 +206,7 @@ async def _delete(path: Path) -> None:
         raise HistoryError(f"can't delete {path}: {error.strerror}") from error
 
 
-# ---- Functions that run in the database's threads.
+# ---- Functions that run in the database's threads, or in its writing process.
 
 
 def _read_state(connection: Connection) -> ReplicaState | None:
@@ -227,7 +228,7 @@ def _drop_tables(connection: Connection) -> None:
         connection.execute(f"DROP TABLE IF EXISTS {table}")
 
 
-def _apply(connection: Connection, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPosition, list[AppliedPart]]:
+def _apply(entries: Sequence[tuple[int, bytes]], connection: Connection) -> tuple[LogPosition, list[AppliedPart]]:
     position = LogPosition(*connection.execute("SELECT number, size FROM log_place").fetchone())
     applied: list[AppliedPart] = []
     for number, entry in entries:

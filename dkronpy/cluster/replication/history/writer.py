@@ -6,30 +6,25 @@ import asyncio
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from itertools import islice
 
 from dkronpy.cluster.replication.history.entries import MAX_PART_BYTES, BatchPart, encode, encode_change, split_batch
 from dkronpy.cluster.replication.history.follower import LogFollower
 from dkronpy.cluster.replication.history.replica_file import ChangeResult
-from dkronpy.storage.history.changes import HistoryChange, WriteRuns
+from dkronpy.storage.history.changes import HistoryChange
 from dkronpy.storage.history.contract import HistoryError, HistoryFullError
 from dkronpy.storage.store.contract import StoreError, StoreFullError
 
 WRITE_TIMEOUT_SECONDS = 10.0
 """How long an entry may take to reach both the store and this server's file."""
-BATCH_DELAY_SECONDS = 0.025
-"""The pause after a small batch with several runs. More runs are likely to follow, and each batch costs every server
-two disk flushes."""
-_SMALL_BATCH_BYTES: Final = 32_768
 
 
 @dataclass(frozen=True, slots=True)
-class _PendingChange:
-    """An encoded change, the number of its executions, and the future that its caller awaits."""
+class _PendingWrite:
+    """Encoded changes, and the future that their caller awaits."""
 
-    data: bytes
-    runs: int
-    future: asyncio.Future[int | None]
+    changes: Sequence[bytes]
+    future: asyncio.Future[Sequence[int | None]]
 
 
 class HistoryLogWriter:
@@ -37,19 +32,18 @@ class HistoryLogWriter:
         self._follower = follower
         self._log = follower.log
         self._name = name
-        self._pending: deque[_PendingChange] = deque()
-        """Changes stay here until they have a result."""
+        self._pending: deque[_PendingWrite] = deque()
+        """Writes stay here until they have a result."""
         self._wake = asyncio.Event()
         self._stopped = False
 
-    async def write(self, change: HistoryChange) -> int | None:
-        """Return the change's result once the change is in the store and in this server's file. Cancelling does not
-        withdraw the change. After a HistoryError it may still be applied, but never after a later change."""
+    async def write(self, changes: Sequence[HistoryChange]) -> Sequence[int | None]:
+        """Return the results of changes once they are in the store and in this server's file. Cancelling does not
+        withdraw them. After a HistoryError they may still be applied, but never after a later change."""
         if self._stopped:
             raise HistoryError("the history no longer takes writes")
-        future: asyncio.Future[int | None] = asyncio.get_running_loop().create_future()
-        runs = len(change.executions) if isinstance(change, WriteRuns) else 0
-        self._pending.append(_PendingChange(encode_change(change), runs, future))
+        future: asyncio.Future[Sequence[int | None]] = asyncio.get_running_loop().create_future()
+        self._pending.append(_PendingWrite([encode_change(change) for change in changes], future))
         self._wake.set()
         return await future
 
@@ -65,24 +59,21 @@ class HistoryLogWriter:
             self._wake.clear()
             while batch := self._next_batch():
                 try:
-                    results = await self._write_batch([pending.data for pending in batch])
+                    results = iter(await self._write_batch([change for pending in batch for change in pending.changes]))
                 except HistoryError as error:
                     self._fail(error)
                     continue
                 if self._stopped:  # `stop` has already failed the batch's futures.
                     break
-                for result in results:
-                    _resolve(self._pending.popleft().future, result)
-                has_several_runs = sum(pending.runs for pending in batch) > 1
-                if has_several_runs and sum(len(pending.data) for pending in batch) < _SMALL_BATCH_BYTES:
-                    await asyncio.sleep(BATCH_DELAY_SECONDS)
+                for pending in batch:
+                    _resolve(self._pending.popleft().future, list(islice(results, len(pending.changes))))
 
-    def _next_batch(self) -> list[_PendingChange]:
-        """Return the first changes without a result: one, and as many more as fit into an entry."""
-        batch: list[_PendingChange] = []
+    def _next_batch(self) -> list[_PendingWrite]:
+        """Return the first writes without a result: one, and as many more as fit into an entry."""
+        batch: list[_PendingWrite] = []
         size = 0
         for pending in self._pending:
-            size += len(pending.data)
+            size += sum(map(len, pending.changes))
             if batch and size > MAX_PART_BYTES:
                 break
             batch.append(pending)
@@ -90,7 +81,7 @@ class HistoryLogWriter:
 
     def _fail(self, error: HistoryError) -> None:
         while self._pending:
-            _resolve(self._pending.popleft().future, error)
+            _resolve(self._pending.popleft().future, [error])
 
     async def _write_batch(self, changes: Sequence[bytes]) -> Sequence[ChangeResult]:
         results: Sequence[ChangeResult] = ()
@@ -124,10 +115,10 @@ class HistoryLogWriter:
         return "the history's log is full, because other servers don't keep up: see their /health"
 
 
-def _resolve(future: asyncio.Future[int | None], result: int | HistoryError | None) -> None:
+def _resolve(future: asyncio.Future[Sequence[int | None]], results: Sequence[int | HistoryError | None]) -> None:
     if future.done():  # the caller was cancelled
         return
-    if isinstance(result, HistoryError):
-        future.set_exception(result)
+    if errors := [result for result in results if isinstance(result, HistoryError)]:
+        future.set_exception(errors[0])
     else:
-        future.set_result(result)
+        future.set_result([result for result in results if not isinstance(result, HistoryError)])

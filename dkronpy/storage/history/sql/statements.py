@@ -108,7 +108,8 @@ _AUDIT_TEXT_COLUMNS: Final = ("id", "who", "action", "kind", "name", "origin")
 _AUDIT_COLUMNS: Final[Columns] = {**dict.fromkeys(_AUDIT_TEXT_COLUMNS, str), "record": bytes}
 _MAX_INDEXED_CHARS: Final = 250
 """The searchable columns are cut to this length. The column `record` has the whole event."""
-_MAX_PRUNED_EVENTS: Final = 2000
+_MAX_PRUNED_EVENTS: Final = 25_000
+"""More than one-time jobs can add between two calls."""
 
 _encode: Final = msgspec.json.Encoder().encode
 _decode: Final = msgspec.json.Decoder(AuditEvent).decode

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import operator
 import os
 import queue
 import sqlite3
@@ -19,9 +18,10 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
-from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryFullError
+from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError
 from dkronpy.storage.history.sqlite import schema
-from dkronpy.storage.history.text import contains_any_case
+from dkronpy.storage.history.sqlite.connection import ConnectionWork, WorkOutcome, commit_batch, connect, history_error
+from dkronpy.storage.history.sqlite.writing_process import WritingProcess
 
 log = logging.getLogger(__name__)
 
@@ -29,24 +29,17 @@ T = TypeVar("T")
 
 _READER_THREADS = 3
 _MAX_REQUESTS_PER_TRANSACTION = 256
-_WAL_SIZE_LIMIT_BYTES = 64 << 20
-"""The write-ahead log shrinks to this size after a long read has made it grow."""
 _FREEZE_TIMEOUT_SECONDS = 0.2
 """Freezing the file waits this long for readers that still need its older pages. Writes are blocked meanwhile."""
-_DISK_FULL_CODES = frozenset({sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE})
-_CORRUPTION_CODES = frozenset({sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_CORRUPT})
 
 
 @dataclass(frozen=True, slots=True)
 class _WriterRequest:
     """Work for the writing thread, and the future that the caller awaits."""
 
-    work: Callable[[sqlite3.Connection], Any]
+    work: ConnectionWork
+    is_portable: bool
     future: asyncio.Future[Any]
-
-
-_RequestOutcome = tuple[_WriterRequest, Any, Exception | None]
-"""A request with its result or its error."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +73,7 @@ class SqliteDatabase:
         try:
             await asyncio.to_thread(self._start)
         except (OSError, sqlite3.Error) as error:
-            raise _history_error(self._path, error) from error
+            raise history_error(self._path, error) from error
         self.is_open = True
 
     async def close(self) -> None:
@@ -89,13 +82,16 @@ class SqliteDatabase:
             self.is_open = False
             await asyncio.to_thread(self._stop)
 
-    async def write(self, work: Callable[[sqlite3.Connection], T]) -> T:
+    async def write(self, work: Callable[[sqlite3.Connection], T], *, is_portable: bool = False) -> T:
         """Do `work` in a transaction, and return its result once it is durable. If another request in the transaction
         fails, `work` is called again. It is done even if the caller is cancelled. Raises HistoryError, and whatever
-        `work` raises."""
+        `work` raises.
+
+        Portable work may be done in the `WritingProcess`. It can be pickled, as can its result, and it may be repeated
+        after it was committed."""
         self._check_open()
         future: asyncio.Future[T] = self._loop.create_future()
-        self._requests.put(_WriterRequest(work, future))
+        self._requests.put(_WriterRequest(work, is_portable, future))
         return await future
 
     async def read(self, work: Callable[[sqlite3.Connection], T]) -> T:
@@ -112,7 +108,7 @@ class SqliteDatabase:
         except FileNotFoundError:
             moved = True
         except OSError as error:
-            raise _history_error(self._path, error) from error
+            raise history_error(self._path, error) from error
         if moved:
             fault = f"the history {self._path} was deleted or replaced while in use"
             raise HistoryDamagedError(fault, "restart the agent")
@@ -127,9 +123,9 @@ class SqliteDatabase:
         try:
             if self._descriptor is None:
                 self._descriptor = os.open(self._path, os.O_RDONLY | os.O_CLOEXEC)
-            freezer = self._freezer = _connect(self._path)
+            freezer = self._freezer = connect(self._path)
         except (OSError, sqlite3.Error) as error:
-            raise _history_error(self._path, error) from error
+            raise history_error(self._path, error) from error
         descriptor = self._descriptor
         in_use = threading.Lock()
 
@@ -160,8 +156,8 @@ class SqliteDatabase:
         if not self.is_open:
             raise HistoryError(f"the history {self._path} is not open")
 
-    def _resolve(self, outcomes: Sequence[_RequestOutcome]) -> None:
-        for request, result, error in outcomes:
+    def _resolve(self, batch: Sequence[_WriterRequest], outcomes: Sequence[WorkOutcome]) -> None:
+        for request, (result, error) in zip(batch, outcomes, strict=True):
             if request.future.done():  # the caller was cancelled
                 if error:
                     log.error("a write to the history failed after its caller was cancelled", exc_info=error)
@@ -179,12 +175,13 @@ class SqliteDatabase:
         self._inode = self._path.stat().st_ino
         self._readers: queue.SimpleQueue[sqlite3.Connection] = queue.SimpleQueue()
         with ExitStack() as close_on_error:
-            self._connection = close_on_error.enter_context(closing(_connect(self._path)))
+            self._connection = close_on_error.enter_context(closing(connect(self._path)))
             _migrate(self._connection, self._path)
             for _ in range(_READER_THREADS):
-                reader = close_on_error.enter_context(closing(_connect(self._path)))
+                reader = close_on_error.enter_context(closing(connect(self._path)))
                 reader.execute("PRAGMA query_only = ON")
                 self._readers.put(reader)
+            self._process = WritingProcess(self._path)
             close_on_error.pop_all()
         self._pool = ThreadPoolExecutor(_READER_THREADS, thread_name_prefix="history-reader")
         self._requests: queue.SimpleQueue[_WriterRequest | None] = queue.SimpleQueue()
@@ -211,7 +208,7 @@ class SqliteDatabase:
             connection.execute("BEGIN")
             return work(connection)
         except (sqlite3.Error, msgspec.MsgspecError) as error:
-            raise _history_error(self._path, error) from error
+            raise history_error(self._path, error) from error
         finally:
             if connection.in_transaction:
                 connection.execute("ROLLBACK")
@@ -219,35 +216,29 @@ class SqliteDatabase:
 
     def _run_writer(self) -> None:
         """Commit waiting requests until `close`."""
-        stopping = False
-        while not stopping:
-            batch: list[_WriterRequest] = []
-            while not batch or (len(batch) < _MAX_REQUESTS_PER_TRANSACTION and not self._requests.empty()):
-                request = self._requests.get()
-                if request is None:
-                    stopping = True
-                    break
-                batch.append(request)
-            if batch:
-                self._loop.call_soon_threadsafe(self._resolve, self._commit(batch))
-        self._connection.close()
+        with closing(self._connection), closing(self._process):
+            while batch := self._next_batch():
+                works = [request.work for request in batch]
+                outcomes = self._process.commit(works) if all(request.is_portable for request in batch) else None
+                if outcomes is None:
+                    started = time.thread_time()
+                    outcomes = commit_batch(self._connection, self._path, works)
+                    self._process.add_load(time.thread_time() - started)
+                self._loop.call_soon_threadsafe(self._resolve, batch, outcomes)
 
-    def _commit(self, batch: Sequence[_WriterRequest]) -> Sequence[_RequestOutcome]:
-        """Run `batch` in one transaction. After an error, retry each request alone, so that only a faulty one fails."""
-        try:
-            self._connection.execute("BEGIN IMMEDIATE")
-        except sqlite3.Error as error:
-            return [(request, None, _history_error(self._path, error)) for request in batch]
-        try:
-            results = [request.work(self._connection) for request in batch]
-            self._connection.execute("COMMIT")
-        except Exception as error:  # noqa: BLE001 -- raised in the task that made the request
-            if self._connection.in_transaction:
-                self._connection.execute("ROLLBACK")
-            if len(batch) == 1:
-                return [(batch[0], None, _history_error(self._path, error))]
-            return [outcome for request in batch for outcome in self._commit([request])]
-        return [(request, result, None) for request, result in zip(batch, results, strict=True)]
+    def _next_batch(self) -> list[_WriterRequest]:
+        """Wait for requests and return them. Return nothing after `close`."""
+        batch: list[_WriterRequest] = []
+        while not batch or (len(batch) < _MAX_REQUESTS_PER_TRANSACTION and not self._requests.empty()):
+            try:
+                request = self._requests.get(timeout=self._process.stop_if_idle())
+            except queue.Empty:
+                continue
+            if request is None:
+                self._requests.put(None)  # for the next call
+                break
+            batch.append(request)
+        return batch
 
 
 def inspect(path: Path, query: Callable[[sqlite3.Connection], T], *, every_page: bool) -> T:
@@ -259,21 +250,7 @@ def inspect(path: Path, query: Callable[[sqlite3.Connection], T], *, every_page:
                 raise HistoryDamagedError(f"the history {path} has damaged pages", "restore a copy")
             return query(connection)
     except sqlite3.Error as error:
-        raise _history_error(path, error) from error
-
-
-def _connect(path: Path) -> sqlite3.Connection:
-    connection = sqlite3.connect(path, isolation_level=None, check_same_thread=False, cached_statements=256)
-    try:
-        connection.execute("PRAGMA synchronous = FULL")
-    except sqlite3.Error:  # the first statement finds a damaged header
-        connection.close()
-        raise
-    connection.execute(f"PRAGMA journal_size_limit = {_WAL_SIZE_LIMIT_BYTES}")
-    # Python searches long texts several times as fast as SQLite's `instr`.
-    connection.create_function("contains", 2, operator.contains, deterministic=True)
-    connection.create_function("contains_any_case", 2, contains_any_case, deterministic=True)
-    return connection
+        raise history_error(path, error) from error
 
 
 def _freeze(connection: sqlite3.Connection) -> int:
@@ -315,24 +292,3 @@ def _migrate(connection: sqlite3.Connection, path: Path) -> None:
         connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
     if connection.execute(schema.HAS_OLD_WRITER_SQL).fetchone():
         connection.executescript(f"BEGIN IMMEDIATE; {schema.INVALIDATE_INDEX_SQL} COMMIT;")
-
-
-def _history_error(path: Path, error: Exception) -> Exception:
-    """Return the HistoryError for an error of the database, and any other error unchanged."""
-    message = f"the history {path} failed: {error}"
-    match error:
-        case OSError():
-            fix = "the agent's user must be able to write this file"
-            translated = HistoryError(f"can't open the history {path}: {error.strerror}; {fix}")
-        case sqlite3.Error() if getattr(error, "sqlite_errorcode", None) in _DISK_FULL_CODES:
-            translated = HistoryFullError(f"{message}; free some space on its disk")
-        case sqlite3.Error() if getattr(error, "sqlite_errorcode", 0) & 0xFF in _CORRUPTION_CODES:
-            translated = HistoryDamagedError(message, "restore a copy, or move the file away to start a new history")
-        case sqlite3.Error():
-            translated = HistoryError(message)
-        case msgspec.MsgspecError():
-            translated = HistoryDamagedError(f"{message}; a record is damaged", "restore a copy")
-        case _:
-            return error
-    translated.__cause__ = error
-    return translated

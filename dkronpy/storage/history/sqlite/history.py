@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Collection, Coroutine, Sequence
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -92,7 +93,10 @@ class SqliteHistory(DatabaseHistory):
         return await self._database.read(on_connection(work))
 
     async def _write(self, work: Work[T]) -> T:
-        return await self._database.write(on_connection(work))
+        return await self._database.write(on_connection(work), is_portable=True)
+
+    async def _read_for_pruning(self, work: Work[T]) -> T:
+        return await self._write(work)  # A reading thread would always use the server's own process.
 
 
 def create(options: HistoryOptions) -> History:
@@ -100,14 +104,15 @@ def create(options: HistoryOptions) -> History:
 
 
 def on_connection(work: Work[T]) -> Callable[[sqlite3.Connection], T]:
-    """Return `work` as a plain function for the threads of `SqliteDatabase`."""
-    return lambda connection: _run_without_loop(work(SqliteTables(SqliteConnection(connection))))
+    """Return `work` as a plain function for `SqliteDatabase`."""
+    return partial(_run_without_loop, work)
 
 
-def _run_without_loop(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that never suspends, and return its result. It needs no event loop.
+def _run_without_loop(work: Work[T], connection: sqlite3.Connection) -> T:
+    """Do work that never suspends, and return its result. It needs no event loop.
 
     All histories share the same code, written with `await`: database servers answer later, SQLite immediately."""
+    coroutine = work(SqliteTables(SqliteConnection(connection)))
     try:
         coroutine.send(None)
     except StopIteration as end:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import uuid
 from abc import abstractmethod
 from contextlib import asynccontextmanager, contextmanager
@@ -18,6 +19,7 @@ from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mysql.history import MysqlHistory, connect_options
 from dkronpy.storage.history.postgresql.history import PostgresHistory
 from dkronpy.storage.history.server import ServerHistory
+from dkronpy.storage.history.sqlite import writing_process
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.history.store.history import StoreHistory
 from tests.conftest import sample
@@ -169,6 +171,12 @@ T0 = 1_700_000_000 * SECOND
 FAR = ("etcd", "replicated", "postgresql", "mariadb", "mysql", "mongodb")
 """Histories whose writes go to servers."""
 DATABASES = ("sqlite", "postgresql", "mariadb", "mysql", "mongodb")
+
+
+@pytest.fixture(autouse=True)
+def _no_writing_process(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A slow machine would start that process at any point of a test, and it knows nothing of the test's patches."""
+    monkeypatch.setattr(writing_process, "BUSY_CPU_SECONDS", math.inf)
 
 
 @pytest.fixture(scope="module", params=HISTORIES)

@@ -9,11 +9,14 @@ import msgspec
 from dkronpy.core.model.retention import JobRetention, retention_overrides
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.fields import parse_document
+from dkronpy.storage.history import pruning
 from dkronpy.storage.history.contract import NO_OVERRIDES, DayCount, ExecutionQuery, History, RetentionPolicy
 from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, piece, ran
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
+    import pytest
 
     from tests.integration.storage.history.conftest import Make
 
@@ -354,3 +357,28 @@ async def test_executions_are_pruned_as_soon_as_they_expire(history: History) ->
         while await history.prune(RetentionPolicy(age=DAY), now=T0 + DAY + SECOND + late):
             pass
         assert await kept(history, "a") == list(range(4, late - 1, -1))
+
+
+async def test_many_running_jobs_take_turns(make_database: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pruning, "EARLY_CHECKS_PER_ROUND", 1)
+    monkeypatch.setattr(pruning, "MAX_UNCHECKED_EXECUTIONS", 4)
+    async with make_database() as history:
+        await prune(history, 1)
+        numbers = {"a": 3, "b": 3, "c": 3, "d": 4}
+        await history.write([ran(job, T0 + n) for job, number in numbers.items() for n in range(number)], [])
+        for expected in ([1, 3, 3, 1], [1, 1, 3, 1], [1, 1, 1, 1]):
+            await prune(history, 1)
+            assert [len(await kept(history, job)) for job in numbers] == expected
+
+
+async def test_a_server_that_has_not_pruned_for_long_checks_all_jobs(
+    make_database: Make, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pruning, "_MAX_EXECUTIONS_BETWEEN_CALLS", 3)
+    monkeypatch.setattr(pruning, "_MAX_JOBS_PER_READ", 2)
+    async with make_database() as history:
+        await prune(history, 1)
+        for job in "abcde":
+            await history.write([ran(job, T0), ran(job, T0 + 1)], [])
+        await prune(history, 1)
+        assert await history.count(ExecutionQuery()) == 5

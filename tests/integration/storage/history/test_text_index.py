@@ -209,7 +209,9 @@ async def test_what_an_older_release_writes_is_found(history: Any) -> None:
     def older(work: Any) -> Any:
         if isinstance(history, SqliteHistory):
             return history._database.write(
-                lambda connection: _run_without_loop(work(SqlTables(SqliteConnection(connection))))
+                lambda connection: _run_without_loop(
+                    lambda _: work(SqlTables(SqliteConnection(connection))), connection
+                )
             )
         return history._write(lambda tables: work(SqlTables(tables._sql)))
 

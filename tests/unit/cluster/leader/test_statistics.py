@@ -6,13 +6,20 @@ import asyncio
 import itertools
 import zlib
 from collections.abc import Sequence
+from functools import reduce
 
 import pytest
 from fastdigest import TDigest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
-from dkronpy.cluster.leader.statistics import OBSERVATIONS_PER_FLUSH, StatisticsWriter
+from dkronpy.cluster.leader.statistics import (
+    JOBS_PER_WRITE,
+    OBSERVATIONS_PER_BUSY_FLUSH,
+    OBSERVATIONS_PER_FLUSH,
+    StatisticsWriter,
+)
 from dkronpy.cluster.metrics.exporter import Exporter
 from dkronpy.cluster.metrics.job_metrics import DEFAULT_QUANTILES, JobMetricsRenderer, exact_quantiles
 from dkronpy.core.model.job import HashMethod, Job
@@ -21,7 +28,9 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS, JobStatistics
 from dkronpy.core.planner.counters import DigestPosition, count_execution, reset_counters
 from dkronpy.storage.history.contract import HistoryError
+from dkronpy.util.tasks import cancel_and_wait
 from tests.support.storage.memory_history import MemoryHistory
+from tests.support.waiting import eventually
 
 SECOND = 1_000_000_000
 JOB = Job("job", hash=HashMethod.DSARI, hash_id="The job")
@@ -49,9 +58,12 @@ class Term:
     def __init__(self, history: History, state: JobState, job: Job = JOB) -> None:
         self.folded: dict[str, DigestPosition] = {}
         self._history = history
-        self.keeper = StatisticsWriter(
-            history, DEFAULT_QUANTILES, {"job": job}, {"job": state}, self.folded.__setitem__
-        )
+        self.states = {"job": state}
+        self.keeper = StatisticsWriter(history, DEFAULT_QUANTILES, {"job": job}, self.states, self.folded.__setitem__)
+
+    def commit(self, state: JobState, name: str = "job") -> None:
+        self.states[name] = state
+        self.keeper.on_commit({name: state})
 
     async def work(self) -> None:
         """Let the keeper finish its work, or try a few times while the history is broken."""
@@ -106,7 +118,7 @@ async def _happens(events: list[int | str]) -> None:
                 for _ in range(event):
                     number += 1
                     state = count_execution(state, ended(number), term.folded.get("job", (0, 0)))
-                    term.keeper.on_commit({"job": state})
+                    term.commit(state)
             case "write":
                 await term.work()
             case "die after writing":
@@ -129,7 +141,7 @@ async def _happens(events: list[int | str]) -> None:
                 since, before = since + 1, number
                 await history.delete("job", until=since)
                 state = reset_counters(state, since)
-                term.keeper.on_commit({"job": state})
+                term.commit(state)
             case _:
                 term = Term(history, state)
                 await term.work()
@@ -161,6 +173,48 @@ async def test_the_exporter_leaves_out_shadows(shadow: bool) -> None:
     await Term(history, count_execution(JobState(), ended(1), (0, 0)), Job("job", shadow=shadow)).work()
     text = await Exporter(history, JobMetricsRenderer(DEFAULT_QUANTILES), cache_time=0).exposition()
     assert (b'job_name="job"' in text) is not shadow
+
+
+def counted(runs: int) -> JobState:
+    return reduce(lambda state, number: count_execution(state, ended(number), (0, 0)), range(1, runs + 1), JobState())
+
+
+async def test_a_state_is_only_written_once_it_is_committed() -> None:
+    history = History()
+    await history.open()
+    term = Term(history, counted(1))
+    term.states["job"] = counted(2)
+    await term.work()
+    assert await history.get_statistics(["job"]) == {}
+    term.commit(counted(2))
+    await term.work()
+    assert (await history.get_statistics(["job"]))["job"].success == 2
+
+
+async def test_a_finished_ephemeral_job_is_not_written() -> None:
+    history = History()
+    await history.open()
+    term = Term(history, JobState())
+    term.commit(replace(counted(1), spent=True))
+    await term.work()
+    assert await history.list_statistics() == []
+
+
+async def test_jobs_collect_more_observations_while_many_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dkronpy.cluster.leader.statistics.JOBS_PER_SECOND", 0)
+    history = History()
+    history.statistics_delay_seconds = 3600
+    await history.open()
+    term = Term(history, JobState())
+    await term.work()
+    for number in range(JOBS_PER_WRITE):
+        term.commit(counted(1), f"rare-{number}")
+    term.commit(counted(OBSERVATIONS_PER_BUSY_FLUSH - 1), "frequent")
+    term.commit(counted(OBSERVATIONS_PER_BUSY_FLUSH), "very-frequent")
+    task = asyncio.create_task(term.keeper.run())
+    await eventually(lambda: term.folded, 10, "a job is written")
+    await cancel_and_wait(task)
+    assert term.folded == {"very-frequent": (0, OBSERVATIONS_PER_BUSY_FLUSH)}
 
 
 def test_folded_observations_are_dropped_and_others_kept_up_to_a_limit() -> None:

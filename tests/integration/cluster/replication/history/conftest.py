@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import math
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
@@ -7,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from dkronpy.cluster.replication.history import follower, history, log, transfer, writer
+from dkronpy.storage.history.sqlite import writing_process
 from tests.support.machine import MEMORY
 from tests.support.storage.replicas import Replicas
 
@@ -23,9 +25,9 @@ async def servers(monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Replicas]:
     monkeypatch.setattr(follower, "MAX_REPAIR_RETRY_SECONDS", 0.1)
     monkeypatch.setattr(follower, "RETRY_DELAY_SECONDS", 0.002)
     monkeypatch.setattr(log, "RETRY_DELAY_SECONDS", 0.002)
-    monkeypatch.setattr(writer, "BATCH_DELAY_SECONDS", 0)
     monkeypatch.setattr(writer, "WRITE_TIMEOUT_SECONDS", 60)
     monkeypatch.setattr(history, "WRITE_TIMEOUT_SECONDS", 60)
+    monkeypatch.setattr(writing_process, "BUSY_CPU_SECONDS", math.inf)  # That process would miss these patches.
     monkeypatch.setattr(transfer, "CHUNK_BYTES", 16_384)
     with TemporaryDirectory(dir=MEMORY) as folder:
         replicas = Replicas(Path(folder))

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.storage.history.changes import WriteRuns
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mongodb.tables import MongoTables
@@ -339,7 +340,7 @@ async def test_an_interrupted_write_is_counted_once() -> None:
         await history.open()
         async with history._connections.use() as database:
             try:
-                await history._record(MongoTables(cast("Any", Breaking(database, steps))), runs, [])
+                await WriteRuns(runs, [], {}).apply(MongoTables(cast("Any", Breaking(database, steps))))
                 broke_off = False
             except ConnectionError:
                 broke_off = True
