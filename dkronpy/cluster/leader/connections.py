@@ -53,7 +53,7 @@ class ExecutorSync:
                 await asyncio.sleep(EXECUTOR_SYNC_INTERVAL_SECONDS)
                 new = find_new_descriptions(self._stored, self._executors_by_node, self._members())
                 await self._write({description.name: description for description in new})
-            used = {job.value.executor for job in self._mirror.jobs.values()} if self._stored else set[str]()
+            used = {job.executor for job in self._mirror.definitions.values()} if self._stored else set[str]()
             available = find_available_executors(self._executors_by_node, self._members())
             await self._write(dict.fromkeys(self._stored.keys() - used - available))
 

@@ -208,12 +208,13 @@ class LastDayCounter(ContextUser):
     def _minute_at(self, time: TimeNs) -> MinuteTally | None:
         """Return the minute of this time; None if it is too old, or in the future because of a wrong clock."""
         number = time // MINUTE
-        last = self._now() // MINUTE
-        if not last - _RING_MINUTES < number <= last + 1:
-            return None
-        if self._ring[number % _RING_MINUTES].number != number:
-            self._ring[number % _RING_MINUTES] = MinuteTally(number)
-        return self._ring[number % _RING_MINUTES]
+        minute = self._ring[number % _RING_MINUTES]
+        if minute.number != number:
+            last = self._now() // MINUTE
+            if not last - _RING_MINUTES < number <= last + 1:
+                return None
+            minute = self._ring[number % _RING_MINUTES] = MinuteTally(number)
+        return minute
 
 
 LastDayCounters = PerVisibility[LastDayCounter]

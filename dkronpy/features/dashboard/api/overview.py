@@ -297,7 +297,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
     def _count_jobs(self, visibility: Visibility) -> JobCountsSchema:
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
         jobs = visibility.jobs
-        failed = (name for name, entry in self._mirror.states.items() if entry.value.status in failing)
+        failed = (name for name, state in self._mirror.notable_states.items() if state.status in failing)
         return JobCountsSchema(
             total=len(jobs),
             disabled=sum(entry.value.disabled for entry in jobs.values()),

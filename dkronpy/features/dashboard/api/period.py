@@ -184,8 +184,8 @@ class PeriodFailures(ContextUser):
         their skipped fires are not among the failures."""
         ended = (
             (name, outage)
-            for name, stored in self._mirror.states.items()
-            if (outage := stored.value.outage) is not None
+            for name, state in self._mirror.notable_states.items()
+            if (outage := state.outage) is not None
             and outage.problem is OutageKind.MISSED
             and outage.ended >= period.since
             and outage.since <= period.until

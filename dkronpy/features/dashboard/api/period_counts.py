@@ -86,7 +86,7 @@ class PeriodCounter(ContextUser):
         await asyncio.shield(last_day.start_loading())
         step, buckets = period.buckets()
         columns: dict[str, Any] = {name: await self._count_buckets(name, jobs, period) for name in RESULT_STATES}
-        if jobs is None and (trials := frozenset(filter(is_trial, self._mirror.states))):
+        if jobs is None and (trials := frozenset(filter(is_trial, self._mirror.notable_states))):
             for name, totals in columns.items():
                 tried = await self._count_buckets(name, trials, period)
                 columns[name] = [max(total - count, 0) for total, count in zip(totals, tried, strict=True)]
