@@ -272,6 +272,8 @@ class Leader:
         """Pass on what users have written to the store."""
         is_suspended = bool(self._resources.suspension.reason)
         for change in changes:
+            if change.kind == "runs":  # Most changes are such echoes of the leader's own commits.
+                continue
             if change.kind == "clears" and change.new is not None:
                 self._deletions.clear_history(change.name)
             elif apply_change(self._scheduler, change, fires_suspended=is_suspended):

@@ -40,9 +40,11 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
 
 def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -> None:
     """Note in the run which dependent jobs have a condition that its result meets."""
+    if run.job not in scheduler.dependents:
+        return
     if all(execution.is_recalled for execution in run.last_attempts()):
         return  # The dependents were triggered before the store went back to older data, and would run twice.
-    names = sorted(scheduler.dependents.get(run.job, ()))
+    names = sorted(scheduler.dependents[run.job])
     run.dependents = tuple(name for name in names if _is_condition_met(scheduler.current(name), run.job, success))
     if run.dependents:
         scheduler.ended_runs.append((run.job, run.group))

@@ -47,7 +47,7 @@ def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Apply the results and starts in the inbox, while the step has room."""
     inbox = scheduler.inbox
     postponed: list[ExecutionEnded] = []
-    while inbox.ended and step.changes + 4 <= step.max_changes and len(postponed) < MAX_POSTPONED_RESULTS:
+    while inbox.ended and len(postponed) < MAX_POSTPONED_RESULTS:
         report = inbox.ended.popleft()
         if step.has_room(4, scheduler.runs.of_execution(report.key)):
             _apply_result(scheduler, step, report, now)
@@ -194,7 +194,9 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
     newest = _is_newest(state, run.first)
     if newest:
         group = min(run.group, scheduler.now)  # A run that started early must not hide later ones.
-        state = replace(_with_status(state, job, run.first, status, group), check=run.worst_check_status())
+        state = _with_status(state, job, run.first, status, group)
+        if state.check or any(execution.check for execution in run.executions.values()):
+            state = replace(state, check=run.worst_check_status())
     # A rerun that mends only some of the failed nodes is neither a recovery nor another failure.
     if success or not all(execution.success for execution in run.last_attempts()):
         state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
@@ -282,8 +284,7 @@ def remove_archived_runs(scheduler: SchedulerState, step: Step) -> None:
         reported = key in scheduler.inbox.reports_sent
         scheduler.inbox.reports_sent.discard(key)
         run = scheduler.runs.of_execution(key)
-        current = scheduler.runs.execution(key)
-        if run is None or current is None:
+        if run is None or (current := run.executions.get(key)) is None:
             continue
         if reported and current.without_details == execution.without_details:
             run.reports_sent |= {key}

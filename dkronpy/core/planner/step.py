@@ -189,7 +189,7 @@ class Step:
     def is_closed(self) -> bool:
         """Whether the step has no room for any result, not even for a further one of the run that has filled it."""
         run = self._runs.get(self._filled_by)
-        return not self.has_room(4) and (run is None or run.is_complete)
+        return not (self.has_room(4) or (run is not None and not run.is_complete and self.has_room(4, run)))
 
     def put_run(self, run: Run) -> None:
         """Mark the run as changed. Its record is made in `finalize`, so it includes later changes."""

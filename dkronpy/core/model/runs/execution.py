@@ -110,22 +110,12 @@ class ExecutionState(StrEnum):
     MISSED = "missed"
     """The execution could not start in time."""
 
-    @property
-    def is_final(self) -> bool:
+    def __init__(self, value: str) -> None:
+        # These are no properties, because planning reads them many times for every execution.
+        self.is_final = value not in ("queued", "dispatched", "running")
         """Whether the execution has ended. Only `lost` can still be replaced, by the actual result."""
-        return self._value_ not in _UNFINISHED_STATES
-
-    @property
-    def may_have_run(self) -> bool:
-        """Whether a process may have run: all states except `skipped` and `missed`."""
-        return self._value_ not in _NEVER_RAN_STATES
-
-
-_UNFINISHED_STATES = frozenset(
-    state.value for state in (ExecutionState.QUEUED, ExecutionState.DISPATCHED, ExecutionState.RUNNING)
-)
-"""Plain strings, because they are faster to look up: planning checks every execution."""
-_NEVER_RAN_STATES = frozenset(state.value for state in (ExecutionState.SKIPPED, ExecutionState.MISSED))
+        self.may_have_run = value not in ("skipped", "missed")
+        """Whether a process may have run."""
 
 
 class Trigger(StrEnum):

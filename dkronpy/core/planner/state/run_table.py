@@ -79,10 +79,10 @@ class RunTable(dict[tuple[str, int], Run]):
         return (self[job, group] for group in self._by_job.get(job, ()))
 
     def of_execution(self, key: ExecutionKey) -> Run | None:
-        return self.get((key[0], key[1]))
+        return self.get(key[:2])
 
     def execution(self, key: ExecutionKey) -> Execution | None:
-        run = self.of_execution(key)
+        run = self.get(key[:2])
         return None if run is None else run.executions.get(key)
 
     def unfinished_successors(self, key: ExecutionKey) -> list[ExecutionKey]:
