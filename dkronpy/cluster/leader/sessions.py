@@ -250,9 +250,7 @@ class NodeSessions:
             message = self._with_current_names(message)
         match message:
             case ExecutionEnded(key):
-                if self._unconfirmed.pop(key, None) is not None and message.started is not None:
-                    # Nodes don't report the start of a short execution separately.
-                    self._on_started(messages.ExecutionStarted(key, message.started))
+                self._unconfirmed.pop(key, None)
                 # An outage of the history must not delay retries, dependents and queued runs.
                 self._results[session.node].add(message, may_wait=not self._history.unavailable_seconds)
             case messages.ExecutionStarted(key):

@@ -19,7 +19,7 @@ from dkronpy.cluster.election.claims import LeadershipLostError, claim_leadershi
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
 from dkronpy.cluster.leader.failure_log import FailureLog
 from dkronpy.cluster.leader.leader import CHECK_INTERVAL_SECONDS, Leader
-from dkronpy.cluster.leader.resources import LeaderResources, TermTask
+from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.term import take_over
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.rpc.channel import MAX_FRAME_BYTES
@@ -31,7 +31,6 @@ from dkronpy.core.model.nodes.messages import (
     DispatchBatch,
     DispatchRejected,
     ExecutionEnded,
-    ExecutionStarted,
     Inventory,
     LeaseGrant,
     LeaseRequest,
@@ -199,33 +198,6 @@ async def test_small_orders_share_a_message() -> None:
         sessions = bench.leader.sessions
         sessions.send_dispatches([PendingDispatch(order, "spool") for order in orders], sessions.current())
         assert session.sent == [DispatchBatch("spool", orders)]
-
-
-class StartRecorder(TermTask):
-    def __init__(self) -> None:
-        self.starts: list[ExecutionStarted] = []
-
-    async def run(self) -> None:
-        await asyncio.Event().wait()
-
-    def on_execution_start(self, message: ExecutionStarted) -> None:
-        self.starts.append(message)
-
-
-@pytest.mark.parametrize("reports_start", [True, False])
-@on_virtual_clocks
-async def test_tasks_learn_of_a_start_once_even_if_only_the_result_tells_it(reports_start: bool) -> None:
-    recorder = StartRecorder()
-    async with leading(tasks=[lambda _: recorder]) as bench:
-        session = bench.attach()
-        await bench.ask_for_a_run()
-        (run,) = await eventually(session.orders)
-        await asyncio.sleep(10)  # the node is busy
-        if reports_start:
-            bench.leader.sessions.receive(session, ExecutionStarted(run.key, 1))
-        for _ in range(2):
-            bench.leader.sessions.receive(session, ExecutionEnded(run.key, ExecutionState.SUCCESS, 1, 2, 0))
-        assert recorder.starts == [ExecutionStarted(run.key, 1)]
 
 
 @on_virtual_clocks
