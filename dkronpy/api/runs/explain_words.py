@@ -16,7 +16,13 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.nodes.member import has_zero_count, strip_tag_count
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason, Trigger
-from dkronpy.core.model.runs.explanation import FAILURE_VERBS, advice_for_reason, explain_failure, explain_reason
+from dkronpy.core.model.runs.explanation import (
+    FAILURE_VERBS,
+    advice_for_reason,
+    describe_obstacle,
+    explain_failure,
+    explain_reason,
+)
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import readable_schedule
@@ -173,8 +179,9 @@ def _explain_delay(first: Execution) -> str:
         return ""
     sent = first.not_before if first.waited_for else first.decided
     waited = next((words for reason, words in _WAIT_WORDS.items() if reason == first.waited_for), "it had to wait")
+    undecided = "no server could start it earlier" if first.obstacle is None else describe_obstacle(first.obstacle)
     _, reason = max(
-        (first.decided - first.fire, "no server could start it earlier"),
+        (first.decided - first.fire, undecided),
         (sent - first.decided, waited),
         (first.started - sent, f"{first.node} did not start it earlier"),
     )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Mapping, Sequence
 
 import msgspec
@@ -203,6 +204,7 @@ class Leader:
             sessions = self.sessions.current()
             for node, inventory in scheduler.inbox.inventories:
                 self._history.add_inventory(node, inventory, now)
+            scheduler.load.observe(self._history.backlog, time.thread_time_ns())
             step = plan(scheduler, now, self._committer.max_changes)
             if step is None:
                 wake_at = scheduler.wake_at(now)
@@ -315,8 +317,8 @@ class Leader:
 
     def _until_next_fire(self, seconds: float) -> float:
         """Return a waiting time, shortened so that no fire has to wait."""
-        head = self._scheduler.timeline.peek()
-        return seconds if head is None else min(seconds, (head[0] - self._resources.now()) / 1e9)
+        fire = self._scheduler.next_fire_at
+        return seconds if fire is None else min(seconds, (fire - self._resources.now()) / 1e9)
 
     # ---- checks
 

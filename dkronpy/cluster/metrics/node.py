@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 from collections.abc import Callable, Sequence
 from functools import partial
 
@@ -86,11 +87,13 @@ class Metrics:
 
     def record_step(self, step: Step) -> None:
         """Count the scheduling decisions and the finished executions of a commit by the leader."""
+        counts = collections.Counter[tuple[str, str]]()  # Looking up the labels for each fire would be slow.
         for execution in step.decided:
-            if execution.reason == Reason.SHADOW or is_trial(execution.job):
-                continue
-            outcome = "run" if not execution.state.is_final else execution.state.value
-            self.fires.labels(outcome, execution.reason).inc(execution.count)
+            if execution.reason != Reason.SHADOW and not is_trial(execution.job):
+                outcome = execution.state.value if execution.state.is_final else "run"
+                counts[outcome, execution.reason] += execution.count
+        for labels, count in counts.items():
+            self.fires.labels(*labels).inc(count)
         for execution, report in step.results:
             if is_trial(execution.job):
                 continue
@@ -103,9 +106,9 @@ class Metrics:
                 self.fires.labels(execution.state.value, execution.reason).inc()
             if report is None or execution.started is None:
                 continue
-            if execution.start_delay is not None:
-                self.lateness.observe(execution.start_delay / 1e9)
+            if (delay := execution.start_delay) is not None:
+                self.lateness.observe(delay / 1e9)
                 since_eligible = max(execution.started - execution.not_before, 0)
-                self.dispatch.observe(min(execution.start_delay, since_eligible) / 1e9)
+                self.dispatch.observe(min(delay, since_eligible) / 1e9)
             if execution.finished is not None and execution.state is not ExecutionState.LOST:
                 self.duration.observe(max(execution.finished - execution.started, 0) / 1e9)

@@ -20,6 +20,7 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import EXTERNAL_RUN_RETENTION_NS, SchedulerState
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
+from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS, next_fire
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
@@ -180,8 +181,9 @@ def _next_undecided_fire(scheduler: SchedulerState, job: Job, started: TimeNs) -
     if schedule is None:
         return []
     after = max(scheduler.cursor.decided_until(job.name), job.since)
+    early = early_fires(scheduler.state(job.name))
     for fire in iterate_fires(partial(next_fire, job, schedule), after, started + MAX_EARLY_START_NS):
-        if not is_reported(scheduler, job.name, fire):
+        if not (is_reported(scheduler, job.name, fire) or contains_fire(early, fire)):
             decision = scheduler.exclusions.decide(job, schedule, fire, fire, scheduler.pause)
             return [fire] if decision.reason is None else []
     return []

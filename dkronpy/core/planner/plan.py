@@ -18,13 +18,14 @@ from dkronpy.core.planner.adoption import adopt_edits, purge_deleted_jobs
 from dkronpy.core.planner.backfills import start_backfills
 from dkronpy.core.planner.counters import reset_counters
 from dkronpy.core.planner.dependents import remove_from_store, start_dependents
+from dkronpy.core.planner.due.fires import start_due_fires
 from dkronpy.core.planner.external_runs import apply_reports, check_external_runs
 from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired
 from dkronpy.core.planner.queued import is_stopped_by_disabling, skip_queued_run, start_queued
 from dkronpy.core.planner.reassign import reassign
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import apply_decision, dispatch_execution
-from dkronpy.core.planner.step import MAX_STEP_BYTES, Step
+from dkronpy.core.planner.starting import dispatch_execution
+from dkronpy.core.planner.step import MAX_STEP_BYTES, Step, max_step_bytes
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
 from dkronpy.core.planner.trials import plan_trials
 from dkronpy.core.planner.triggers import cancel_trigger, count_imported, start_triggers
@@ -42,10 +43,8 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     The phases share the step's room of `max_changes` records, and what doesn't fit waits for the next step. So their
     order is both a priority and a data dependency. The comments say where it matters."""
     scheduler.now = now = max(scheduler.now, now)
-    head = scheduler.timeline.peek()
-    due = head is not None and head[0] <= now
-    # Neither a flood of results nor a backlog may delay due fires.
-    step = Step(max_changes // 2, MAX_STEP_BYTES // 2) if due else Step(max_changes - RESERVED_CHANGES)
+    scheduler.load.update(now)
+    step = _begin_step(scheduler, now, max_changes)
     if scheduler.last_step_was_full:
         step.max_run_bytes = MAX_SMALL_RUN_BYTES
     # Inputs come first, so that all phases see the same edits and nodes.
@@ -82,8 +81,8 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     scheduler.last_step_was_full = not small_runs_only and not step.has_room(4)
     # Due fires come last, so they can fill the step without starving the rest. Their share was kept free above.
     step.max_changes = max_changes
-    step.max_bytes = MAX_STEP_BYTES
-    _start_due_fires(scheduler, step, now)
+    step.max_bytes = max_step_bytes(max_changes)
+    start_due_fires(scheduler, step, now)
     scheduler.hold.finish(step)  # This is last, because it must see every changed job state.
     if step.is_empty:
         # Large runs may have been left out, so an empty step doesn't yet mean that there is nothing to do.
@@ -91,6 +90,17 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     step.finalize()
     step.cursor = scheduler.cursor = replace(step.cursor or scheduler.cursor, commit=scheduler.cursor.commit + 1)
     return step
+
+
+def _begin_step(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step:
+    """Return a step whose limits keep a share free for due fires. Neither a flood of results nor a backlog may delay
+    those. But a cluster that is behind keeps less free, because a run takes more room to finish than to start."""
+    max_bytes = max_step_bytes(max_changes)
+    if not scheduler.timeline.is_due(now):
+        return Step(max_changes - RESERVED_CHANGES, max_bytes)
+    parts = 8 if scheduler.load.is_behind else 2
+    changes = min(max_changes * (parts - 1) // parts, max_changes - RESERVED_CHANGES)
+    return Step(changes, max_bytes * (parts - 1) // parts)
 
 
 def _take_inputs(scheduler: SchedulerState) -> None:
@@ -150,31 +160,6 @@ def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Invent
         else:
             scheduler.inbox.resend[key] = None
     scheduler.new_kills.extend(key for key in scheduler.kills if key[3] == node and key not in scheduler.new_kills)
-
-
-def _start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Decide the fires that are due, in order of time and job, and move the cursor past them."""
-    if scheduler.has_pending_adoption:
-        return
-    last: tuple[int, str] | None = None
-    while (head := scheduler.timeline.peek()) is not None and head[0] <= now and step.has_room(2):
-        fire, job, schedule = scheduler.timeline.pop()
-        last = fire, job.name
-        if not _ran_early(scheduler, step, job.name, fire):
-            apply_decision(scheduler, step, scheduler.exclusions.decide(job, schedule, fire, now, scheduler.pause), now)
-    if last is not None:
-        step.cursor = scheduler.cursor = replace(scheduler.cursor, time=last[0], job=last[1])
-
-
-def _ran_early(scheduler: SchedulerState, step: Step, name: str, fire: TimeNs) -> bool:
-    """Return whether this fire already ran because a clock was ahead. Forget all such fires when the last is due."""
-    state = scheduler.state(name)
-    if state.early is None:
-        return False
-    early = early_fires(state)
-    if name not in scheduler.backlogs and (not early or fire >= early[-1]):
-        step.set_state(scheduler.states, name, replace(state, early=None))
-    return contains_fire(early, fire)
 
 
 def _forward_kills(scheduler: SchedulerState) -> None:

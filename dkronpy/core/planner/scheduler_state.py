@@ -24,6 +24,7 @@ from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.start_failures import StartFailures
 from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.state.load import Load
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
@@ -81,6 +82,7 @@ class SchedulerState(JobDefinitions):
         self.start_failures = StartFailures()
         self.queue = RunQueue(snapshot.group_limits)
         self.runs = RunTable(self.queue)
+        self.load = Load(self.inbox, self.runs)
         self.triggers: dict[tuple[str, int], TriggerRecord] = dict(snapshot.triggers)
         self.new_triggers: deque[tuple[str, int]] = deque(sorted(snapshot.triggers, key=lambda key: key[1]))
         """Triggers that no plan has handled yet."""
@@ -186,10 +188,15 @@ class SchedulerState(JobDefinitions):
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
         if inbox.started:
             times.append(next(iter(inbox.started.values())).at + START_REPORT_DELAY_NS)
-        head = self.timeline.peek()
-        if head is not None:
-            times.append(head[0])
+        if (fire := self.next_fire_at) is not None:
+            times.append(fire)
         return min(times, default=None)
+
+    @property
+    def next_fire_at(self) -> TimeNs | None:
+        """When the next fire can be decided."""
+        head = self.timeline.peek()
+        return None if head is None else max(head[0], self.load.next_look)
 
     # ---- Nodes.
 

@@ -61,6 +61,7 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
         ended_by=decision.cancelled_by,
         last=decision.last,
         count=decision.count,
+        obstacle=decision.obstacle,
     )
     if job.shadow and decision.reason is not Reason.CANCELLED:
         _skip(scheduler, step, template, _shadow_blocker(scheduler, job, template, decision.reason))
@@ -218,7 +219,7 @@ def launch_run(scheduler: SchedulerState, step: Step, job: Job, template: Execut
             not_before=scheduler.now if template.is_waiting else 0,
             waited_for=template.reason,
             error="",
-            obstacle=None,
+            obstacle=None if template.is_waiting else template.obstacle,
             epoch=scheduler.epoch,
             spool=scheduler.spools.get(node, ""),
             concurrency_group=concurrency_group,
@@ -273,3 +274,4 @@ def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, executio
         parents=build_parents_file(execution),
     )
     step.dispatches.append(PendingDispatch(message, execution.spool))
+    scheduler.load.add_dispatch(execution.key)

@@ -93,7 +93,7 @@ def _select_jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:
             state = state_of(mirror, name)
             yield mirror.jobs[name].value, state, active.covering_id(name, state) if mirror.table(SILENCES) else ""
 
-    flapping = {name for name, stored in mirror.states.items() if stored.value.is_flapping}
+    flapping = {name for name, state in mirror.notable_states.items() if state.is_flapping}
     unhealthy = mirror.outages | flapping
     names = sorted(name for name in unhealthy if name in mirror.jobs)
     names.sort(key=lambda name: mirror.jobs[name].value.notify.level is not Urgency.URGENT)

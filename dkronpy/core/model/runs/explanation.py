@@ -41,6 +41,17 @@ _WAITING_TEXTS: Final[dict[str, str]] = {
     Reason.NO_TARGET: f"{NO_NODE_TEXT} has the job's tags",
     Reason.NO_REPORT: "no host has reported a run yet",
 }
+_BOTTLENECK_TEXTS: Final = {
+    "nodes": "its nodes could not start runs fast enough",
+    "leader": "its leader had no processor time left",
+    "store": "its store could not commit fast enough",
+    "history": "its history could not be written fast enough",
+}
+_BEHIND_TEXTS: Final[dict[str, str]] = {
+    Reason.OUTSIDE_WINDOW: "there was no time for it within the job's catch-up window",
+    Reason.SUPERSEDED: "the job only runs the newest of its late runs",
+    Reason.NOT_WANTED: "the job's catch-up policy allows no late runs",
+}
 _REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW})
 """The reasons for which an execution's `error` names nodes, and is appended to the explanation."""
 _SELF_EXPLAINING_REASONS: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
@@ -61,6 +72,8 @@ _ADVICE: Final[dict[str, str]] = {
 
 def describe_obstacle(obstacle: Obstacle) -> str:
     """Return the `error` text for an execution that waits or is skipped because of this obstacle."""
+    if obstacle.behind:
+        return f"the cluster was behind ({_BOTTLENECK_TEXTS.get(obstacle.behind, obstacle.behind)})"
     if obstacle.nodes:
         return f"it would have run on {', '.join(obstacle.nodes)}"
     if obstacle.otherwise:
@@ -91,6 +104,8 @@ def explain_reason(execution: Execution, name_run: Callable[[int], str] | None =
     obstacle = execution.obstacle or Obstacle()
     reason = execution.reason
     error = execution.error
+    if obstacle.behind and reason in _BEHIND_TEXTS:
+        return f"{describe_obstacle(obstacle)}, and {_BEHIND_TEXTS[reason]}"
     if obstacle.calendar or obstacle.blackout:
         return f"{describe_exclusion(obstacle.calendar)} excludes that time"
     if obstacle.full_groups and reason == Reason.GROUP_FULL:

@@ -19,15 +19,17 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Pause
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.planner.step import Decision
-from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire
+from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs
 
 TimeRange = tuple[TimeNs, TimeNs]
 DefinitionTimeline = Sequence[tuple[TimeNs, Job | None]]
 """A job's definitions, each with the time from which it applied. None means that the job did not exist."""
+MAX_EDIT_DELAY_NS = 60 * SECOND
+"""The longest time until the leader sees an edit."""
 INDIVIDUAL_MISSED_RECORDS = 1000
 """How many of a job's newest missed fires get a record each. Older ones share a record."""
 MAX_COUNTED_FIRES = 3000
@@ -47,7 +49,7 @@ class DecidedFires:
     """Ranges (after, until] that a sweep has not decided yet."""
     earlier: frozenset[TimeNs] = frozenset()
     early: Sequence[TimeNs] = ()
-    """Fires that ran before they were due, oldest first."""
+    """Fires that were decided ahead of the cursor, oldest first."""
 
     def contains(self, fire: TimeNs) -> bool:
         return fire in self.earlier or contains_fire(self.early, fire) or self._next_decided(fire - 1) == fire
@@ -55,7 +57,9 @@ class DecidedFires:
     def fires_after(self, time: TimeNs) -> tuple[TimeNs, ...]:
         """Return the decided fires after a time, oldest first."""
         earlier = (fire for fire in self.earlier if fire > time)
-        return tuple(sorted({*earlier, *iterate_fires(self._next_decided, time)}))
+        # Early fires are forgotten behind the cursor, although a further edit from before them may still arrive.
+        early = self.early[bisect_right(self.early, time) : bisect_right(self.early, time + MAX_EDIT_DELAY_NS)]
+        return tuple(sorted({*earlier, *early, *iterate_fires(self._next_decided, time)}))
 
     def has_any_in(self, after: TimeNs, until: TimeNs) -> bool:
         """Return whether any fire in (after, until] is decided."""
@@ -119,8 +123,8 @@ def first_fire_between(job: Job | None, after: TimeNs, before: TimeNs) -> TimeNs
 
 def is_decided(cursor: Cursor, state: JobState, job: Job, fire: TimeNs) -> bool:
     """Return whether the leader has decided this fire of the definition `job`. That is the case if it has adopted the
-    definition, and the fire is behind the cursor but not in a sweep."""
-    if fire <= state.decided:
+    definition, and the fire is behind the cursor but not in a sweep, or if the fire has overtaken the cursor."""
+    if fire <= state.decided or contains_fire(early_fires(state), fire):
         return True
     in_sweep = any(sweep.start <= fire <= sweep.to for sweep in cursor.sweeps)
     return state.adopted >= job.since and fire <= cursor.decided_until(job.name) and not in_sweep

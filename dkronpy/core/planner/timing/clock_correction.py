@@ -60,8 +60,7 @@ def correct_job(
     correction = JobCorrection(state)
     rewind_to = rewind_time(now)
     skipped_ranges: list[TimeRange] = []
-    # A backlog may still include fires that ran early and are due by now, so no known early fire is dropped.
-    ran = {*early_fires(state), *(fire for fire in state.settled if fire >= rewind_to)}
+    ran: set[TimeNs] = set()
     executions: list[Execution] = []
     for run in runs:
         changed = _correct_run(run, timeline, rewind_to, now)
@@ -77,6 +76,11 @@ def correct_job(
             skipped_ranges.append((execution.fire, max(execution.last, execution.fire)))
         elif execution.trigger is Trigger.SCHEDULE and execution.fire >= rewind_to:
             ran.add(execution.fire)
+    # A backlog may still include fires that ran early and are due by now, so these are kept. Only those are dropped
+    # that a busy leader has decided ahead of the cursor, and whose records are wrong.
+    for fire in (*early_fires(state), *(fire for fire in state.settled if fire >= rewind_to)):
+        if not any(max(first, rewind_to) <= fire <= last for first, last in skipped_ranges):
+            ran.add(fire)
     early = state.early
     # An interrupted correction has already stored the early fires, and deleted some records that they are derived from.
     if early is None or early.commit != cursor.commit:

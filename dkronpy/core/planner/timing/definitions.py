@@ -20,7 +20,7 @@ from dkronpy.core.planner.timing.backlog import BacklogSpan, DecidedFires, find_
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
-from dkronpy.core.planner.timing.timeline import FireTimeline
+from dkronpy.core.planner.timing.lanes import LanedTimeline
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.parser import depends_on_job
@@ -54,7 +54,7 @@ class JobDefinitions:
         self.states = StateTable.of(states)
         self.dependents: dict[str, set[str]] = {}
         """Dependent jobs by parent, according to their `current` definitions."""
-        self.timeline = FireTimeline()
+        self.timeline = LanedTimeline()
         self.backlogs: dict[str, JobBacklog] = {}
         self.edited: dict[str, JobBacklog] = {}
         """Those of the `backlogs` that have edits."""

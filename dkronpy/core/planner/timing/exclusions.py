@@ -32,7 +32,8 @@ log = logging.getLogger(__name__)
 
 _Stored = TypeVar("_Stored")
 
-# ---- Fires that ran before they were due, because the leader's clock was ahead.
+# ---- Early fires, which are decided although they lie ahead of the cursor: the leader's clock was ahead, or they have
+# overtaken other fires while the cluster was behind.
 #
 # They are stored packed: a day of a job that runs every second takes about a hundred bytes.
 

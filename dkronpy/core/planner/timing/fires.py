@@ -1,8 +1,7 @@
-"""Computes a job's fires (the times at which it is due), and keeps the next fire of every job in order."""
+"""Computes a job's fires (the times at which it is due)."""
 
 from __future__ import annotations
 
-import heapq
 from collections.abc import Callable
 from typing import Final
 
@@ -126,57 +125,6 @@ def too_late_reason(
         if latest is not None and latest <= now:
             return Reason.SUPERSEDED
     return None
-
-
-class FireTimeline:
-    """The next fire of every job, ordered by time and job."""
-
-    def __init__(self) -> None:
-        self._jobs: dict[str, tuple[Job, Schedule, int]] = {}
-        self._heap: list[tuple[int, str, int]] = []
-        # Heap entries are removed lazily. An entry is stale if its generation is no longer the job's.
-        self._generation = 0
-
-    def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
-        """Schedule the job by this definition, from its first fire after `after`."""
-        self._generation += 1
-        self._jobs[job.name] = (job, schedule, self._generation)
-        fire = next_fire(job, schedule, after)
-        if fire is not None:
-            heapq.heappush(self._heap, (fire, job.name, self._generation))
-
-    def schedule(self, job: Job) -> Schedule | None:
-        """Return the compiled schedule if the job is scheduled by exactly this definition."""
-        entry = self._jobs.get(job.name)
-        return entry[1] if entry is not None and entry[0] is job else None
-
-    def entries(self) -> list[tuple[Job, Schedule]]:
-        return [(job, schedule) for job, schedule, _ in self._jobs.values()]
-
-    def remove(self, name: str) -> None:
-        self._jobs.pop(name, None)
-
-    def peek(self) -> tuple[TimeNs, str] | None:
-        """Return the next fire as (time, job)."""
-        heap = self._heap
-        while heap:
-            time, name, generation = heap[0]
-            entry = self._jobs.get(name)
-            if entry is not None and entry[2] == generation:
-                return time, name
-            heapq.heappop(heap)
-        return None
-
-    def pop(self) -> tuple[TimeNs, Job, Schedule]:
-        """Remove and return the next fire, and schedule the job's following one. Call `peek` first."""
-        time, name, generation = self._heap[0]
-        job, schedule, _ = self._jobs[name]
-        fire = next_fire(job, schedule, time)
-        if fire is None:
-            heapq.heappop(self._heap)
-        else:
-            heapq.heapreplace(self._heap, (fire, name, generation))
-        return time, job, schedule
 
 
 def schedule_env(job: Job, fire: TimeNs) -> dict[str, str]:

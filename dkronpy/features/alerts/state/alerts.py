@@ -40,7 +40,7 @@ class AlertState:
         self._roles = dict(roles)
         self._teams = Teams(self._roles.values())
         outbox.give_up_deleted(scheduler.now)
-        self.pending.load(scheduler.states, scheduler.now)
+        self.pending.load(scheduler.states.notable(self.pending.awaiting_success), scheduler.now)
 
     def set_channel(self, name: str, channel: Channel | None) -> None:
         """Apply a changed channel. None means that the channel was deleted."""

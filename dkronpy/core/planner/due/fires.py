@@ -1,0 +1,190 @@
+"""Decides the fires (scheduled times) that are due, and moves the cursor, which marks how far all fires are decided.
+
+As long as the cluster keeps up, fires are decided in the cursor's order: by time, then by job. Otherwise they wait in
+lanes, and some overtake others. The cursor then stays before the oldest undecided fire, and a fire that is decided
+ahead of it is added to `JobState.early` in the same commit. So no later leader repeats it, not even one of 0.3.0."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from itertools import islice
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.core.model.job import CatchupPolicy, Job
+from dkronpy.core.model.job_state import EarlyFires
+from dkronpy.core.model.runs.execution import Obstacle, Reason
+from dkronpy.core.planner.chains import is_urgent
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting import apply_decision
+from dkronpy.core.planner.state.load import Bottleneck
+from dkronpy.core.planner.step import Decision, Step
+from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, next_fire
+from dkronpy.core.planner.timing.lanes import WaitingFire
+from dkronpy.core.schedule import Schedule
+from dkronpy.core.schedule.base import iterate_fires
+from dkronpy.core.values.units import MILLISECOND, TimeNs
+
+MAX_LAG_IN_ORDER_NS: Final = 250 * MILLISECOND
+"""Fires only overtake each other when the oldest has waited this long, or when a part of the cluster is busy."""
+MAX_SORTED_FIRES_PER_STEP: Final = 5000
+OLDEST_FIRE_INTERVAL_TURNS: Final = 10
+"""One in this many turns goes to the oldest fire, whatever its lane, so that no job starves."""
+MAX_FIRES_PER_RECORD: Final = 1000
+
+
+def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Decide the fires that are due, while the step and the cluster have room."""
+    held_by = None
+    if scheduler.timeline.is_due(now) and not scheduler.has_pending_adoption:
+        if not scheduler.timeline.waiting:
+            _decide_in_order(scheduler, step, now)
+        if scheduler.timeline.is_due(now) and step.has_room(2):
+            held_by = _Turns(scheduler, step, now).take()
+    scheduler.load.finish_step(has_due_fires=scheduler.timeline.is_due(now), held_by=held_by)
+
+
+def _decide_in_order(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Decide due fires in the cursor's order, as long as the cluster keeps up."""
+    last: tuple[int, str] | None = None
+    while (head := scheduler.timeline.peek()) is not None and 0 <= now - head[0] < MAX_LAG_IN_ORDER_NS:
+        if scheduler.load.busy or not step.has_room(2):
+            break
+        fire, job, schedule = scheduler.timeline.pop()
+        last = head
+        if not _was_decided_early(scheduler, step, job.name, fire, passed=fire):
+            apply_decision(scheduler, step, scheduler.exclusions.decide(job, schedule, fire, now, scheduler.pause), now)
+    if last is not None:
+        step.cursor = scheduler.cursor = replace(scheduler.cursor, time=last[0], job=last[1])
+
+
+def _was_decided_early(scheduler: SchedulerState, step: Step, name: str, fire: TimeNs, *, passed: TimeNs) -> bool:
+    """Return whether this fire was decided ahead of the cursor. Forget such fires when the cursor has `passed` all."""
+    state = scheduler.state(name)
+    if state.early is None:
+        return False
+    early = early_fires(state)
+    if name not in scheduler.backlogs and (not early or passed >= early[-1]):
+        step.set_state(scheduler.states, name, replace(state, early=None))
+    return contains_fire(early, fire)
+
+
+@dataclass(slots=True)
+class _Turns:
+    """Fills one step with the fires in the lanes. In its turn, a job gets at most one record and one run."""
+
+    scheduler: SchedulerState
+    step: Step
+    now: TimeNs
+    held_by: Bottleneck | None = None
+
+    def take(self) -> Bottleneck | None:
+        """Decide fires while the step has room. If all that are left have to wait, return what for."""
+        scheduler = self.scheduler
+        timeline = scheduler.timeline
+        urgent = partial(is_urgent, job_of=scheduler.current, dependents=scheduler.dependents)
+        is_sorted = timeline.sort_due(self.now, MAX_SORTED_FIRES_PER_STEP, urgent)
+        timeline.open_lanes()
+        while timeline.waiting and self.step.has_room(3):
+            if timeline.turns >= OLDEST_FIRE_INTERVAL_TURNS and not self._must_wait(timeline.oldest().job, False):
+                timeline.turns = 0
+                fire = timeline.oldest()
+            elif (fire := timeline.front(self._must_wait)) is None:
+                return self.held_by if is_sorted else None
+            timeline.turns += 1
+            self._take_turn(fire)
+            timeline.sort_due(self.now, 1, urgent)  # The job's next fire may be due, too.
+        return None
+
+    def _must_wait(self, job: Job, can_wait: bool) -> bool:
+        load = self.scheduler.load
+        congestion = load.busy if can_wait else load.swamped
+        if congestion.bottleneck is None and not (congestion.nodes and self._needs_any(job, congestion.nodes)):
+            return False
+        self.held_by = congestion.bottleneck or Bottleneck.NODES
+        return True
+
+    def _needs_any(self, job: Job, nodes: set[str]) -> bool:
+        """Return whether a run of the job would go to one of these nodes."""
+        try:
+            matches = self.scheduler.candidates.for_job(job)
+        except ValueError:  # The tags are invalid: see `find_nodes`.
+            return False
+        spare = max(len(matches.in_session) - matches.limit, 0)
+        return len(nodes.intersection(matches.in_session)) > spare
+
+    def _take_turn(self, waiting: WaitingFire) -> None:
+        scheduler = self.scheduler
+        (fire, name), job, schedule, _ = waiting
+        is_oldest = scheduler.timeline.peek() == waiting.position
+        if is_oldest:
+            self.step.cursor = scheduler.cursor = replace(scheduler.cursor, time=fire, job=name)
+        if _was_decided_early(scheduler, self.step, name, fire, passed=scheduler.cursor.decided_until(name)):
+            scheduler.timeline.put(job, schedule, fire)
+            return
+        decisions, fires = self._decide(job, schedule, fire)
+        scheduler.timeline.put(job, schedule, fires[-1])
+        if ahead := fires[1:] if is_oldest else fires:
+            self._remember(name, ahead)
+        # A job that catches up all fires gets its runs in a row without going first, because the cursor follows it.
+        is_served = job.catchup.policy is CatchupPolicy.ALL and decisions[-1].reason is None
+        if decisions[0].reason in TOO_LATE_REASONS and scheduler.load.is_behind and not is_served:
+            scheduler.timeline.note_miss(name)
+        if decisions[-1].reason is None:
+            scheduler.timeline.note_run(name)
+        for decision in decisions:
+            apply_decision(scheduler, self.step, self._with_cause(decision), self.now)
+
+    def _decide(self, job: Job, schedule: Schedule, fire: TimeNs) -> tuple[list[Decision], list[TimeNs]]:
+        """Return the decisions of a job's turn, and the fires that they cover.
+
+        A record costs half as much as a run. So during an overload, a fire that doesn't run shares its record with the
+        due fires after it, and the first that does run starts at once."""
+        scheduler = self.scheduler
+        now = self.now
+        first = scheduler.exclusions.decide(job, schedule, fire, now, scheduler.pause)
+        fires = [fire]
+        if first.reason is None or job.is_external or not scheduler.load.is_overloaded:
+            return [first], fires
+        # If the cluster has worked flat out for a whole catch-up window without getting to a fire, it can't run all of
+        # the later ones either. Giving them up one by one, as each expires, would leave no time for runs.
+        gives_up = first.reason is Reason.OUTSIDE_WINDOW and fire >= scheduler.load.since
+        early = early_fires(scheduler.state(job.name))
+        for later in islice(iterate_fires(partial(next_fire, job, schedule), fire, now), MAX_FIRES_PER_RECORD):
+            if contains_fire(early, later):
+                break
+            decision = scheduler.exclusions.decide(job, schedule, later, now, scheduler.pause)
+            if decision.reason is None:
+                shares = gives_up and scheduler.exclusions.next_fire(job, schedule, later, early, now) is not None
+            elif decision.reason in TOO_LATE_REASONS:
+                shares = first.reason in TOO_LATE_REASONS
+            else:
+                shares = (decision.reason, decision.obstacle) == (first.reason, first.obstacle)
+            if not shares:
+                return [_for_fires(first, fires), decision], [*fires, later]
+            fires.append(later)
+        return [_for_fires(first, fires)], fires
+
+    def _with_cause(self, decision: Decision) -> Decision:
+        """Return the decision with the note that the cluster is behind, if that is why it is late."""
+        load = self.scheduler.load
+        is_late = decision.reason is None and self.now - decision.fire >= ON_TIME_TOLERANCE_NS
+        if load.is_behind and (is_late or decision.reason in TOO_LATE_REASONS):
+            return replace(decision, obstacle=Obstacle(behind=load.bottleneck))
+        return decision
+
+    def _remember(self, name: str, fires: Sequence[TimeNs]) -> None:
+        """Add fires to those that are decided ahead of the cursor, and drop the ones that it has passed."""
+        scheduler = self.scheduler
+        state = scheduler.state(name)
+        passed = 0 if scheduler.cursor.sweeps else scheduler.cursor.decided_until(name)
+        packed = pack_fires([*(fire for fire in early_fires(state) if fire > passed), *fires])
+        self.step.set_state(scheduler.states, name, replace(state, early=EarlyFires(0, 0, packed)))
+
+
+def _for_fires(decision: Decision, fires: Sequence[TimeNs]) -> Decision:
+    return decision if len(fires) == 1 else replace(decision, last=fires[-1], count=len(fires))

@@ -1,0 +1,186 @@
+"""Measures how much unfinished work the cluster has, so that the leader starts runs only as fast as they are handled.
+
+A fire (a scheduled time) that is not decided yet costs nothing. So when the nodes, the leader or the history can't keep
+up, due fires wait for their decision instead of piling up as runs."""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_left
+from collections import defaultdict
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final
+
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.planner.state.run_table import RunTable
+from dkronpy.core.planner.step import Inbox
+from dkronpy.core.values.units import MILLISECOND, SECOND, DurationNs, TimeNs
+
+NODE_QUEUE_NS: Final = 500 * MILLISECOND
+"""A node gets about as many dispatches in advance as it starts in this time. An urgent run waits behind them."""
+MIN_NODE_QUEUE_DISPATCHES: Final = 64
+NODE_HEADROOM_DISPATCHES: Final = 2000
+"""How many more dispatches a node gets before it is swamped."""
+MAX_PENDING_RESULTS: Final = 2000
+"""How many results may wait for the leader, and how many for the history."""
+MAX_RUNS_IN_FLIGHT: Final = 20_000
+HEADROOM_FACTOR: Final = 5
+"""At this multiple of these two limits, the cluster is swamped."""
+STALL_NS: Final = 5 * SECOND
+"""A node or a leader that has got nothing done for this long is not busy, but has a fault."""
+POLL_INTERVAL_NS: Final = 10 * MILLISECOND
+"""How often the leader looks for room while it holds fires back."""
+BEHIND_AFTER_NS: Final = SECOND
+OVERLOADED_AFTER_NS: Final = 5 * SECOND
+_AVERAGING_NS: Final = 10 * SECOND
+
+
+class Bottleneck(StrEnum):
+    """What keeps the cluster from starting runs faster."""
+
+    NODES = "nodes"
+    LEADER = "leader"
+    STORE = "store"
+    HISTORY = "history"
+
+
+@dataclass(slots=True)
+class Congestion:
+    """The parts of the cluster that have too much work: all of it because of a `bottleneck`, or some `nodes`."""
+
+    bottleneck: Bottleneck | None = None
+    nodes: set[str] = field(default_factory=set[str])
+
+    def __bool__(self) -> bool:
+        return self.bottleneck is not None or bool(self.nodes)
+
+
+@dataclass(slots=True)
+class _NodeQueue:
+    """The dispatches that a node has yet to start, oldest first."""
+
+    moved_at: TimeNs
+    keys: list[ExecutionKey] = field(default_factory=list[ExecutionKey])
+    recent_starts: float = 0
+
+
+class Load:
+    """The load of the cluster. A *busy* part gets no fires that can wait, and a *swamped* part gets no fires at all."""
+
+    def __init__(self, inbox: Inbox, runs: RunTable) -> None:
+        self._inbox = inbox
+        self._runs = runs
+        self.busy = Congestion()
+        self.swamped = Congestion()
+        self.since: TimeNs = 0
+        """Since when every step has left due fires undecided, or 0."""
+        self.held_by: Bottleneck | None = None
+        """Why the last step left due fires undecided although it had room for them."""
+        self._now: TimeNs = 0
+        self._queues: dict[str, _NodeQueue] = {}
+        self._history_backlog = 0
+        self._outage_backlog = 0
+        """The part of the history's backlog that an outage has left. It must not delay runs."""
+        self._processor_time: DurationNs = 0
+        self._recent_processor_time = 0.0
+        self._recent_waits = defaultdict[Bottleneck, float](float)
+
+    def observe(self, history_backlog: int, processor_time: DurationNs) -> None:
+        """Note how many results wait for the history (0 during an outage), and the leader's total processor time."""
+        self._outage_backlog = min(self._outage_backlog, history_backlog) if self._history_backlog else history_backlog
+        self._history_backlog = history_backlog
+        if self.since:
+            self._recent_processor_time += processor_time - self._processor_time
+        self._processor_time = processor_time
+
+    def update(self, now: TimeNs) -> None:
+        """Find the congested parts, before a step is planned."""
+        elapsed = now - self._now
+        self._now = now
+        if not self.since or elapsed > STALL_NS:
+            self.since = 0
+            self._recent_processor_time = 0
+            self._recent_waits.clear()
+        else:
+            self._recent_waits[self.held_by or Bottleneck.LEADER] += elapsed
+            decay = math.exp(-elapsed / _AVERAGING_NS)
+            self._recent_processor_time *= decay
+            for bottleneck in self._recent_waits:
+                self._recent_waits[bottleneck] *= decay
+        self.busy = Congestion(self._find_excess(1))
+        self.swamped = Congestion(self.busy.bottleneck and self._find_excess(HEADROOM_FACTOR))
+        for node, queue in list(self._queues.items()):
+            # A node starts its dispatches in order, so a start that hangs is dropped once later ones have passed it.
+            started = bisect_left(queue.keys, True, key=self._awaits_start)
+            del queue.keys[:started]
+            queue.recent_starts = queue.recent_starts * math.exp(-elapsed / NODE_QUEUE_NS) + started
+            if started:
+                queue.moved_at = now
+            elif now - queue.moved_at > STALL_NS:
+                del self._queues[node]
+                continue
+            self._check_node(node, queue)
+
+    def _find_excess(self, factor: int) -> Bottleneck | None:
+        if len(self._inbox.ended) + len(self._inbox.archived) >= factor * MAX_PENDING_RESULTS:
+            return Bottleneck.LEADER
+        if self._history_backlog - self._outage_backlog >= factor * MAX_PENDING_RESULTS:
+            return Bottleneck.HISTORY
+        limit = factor * MAX_RUNS_IN_FLIGHT
+        if len(self._runs) >= limit and sum(map(len, self._runs.in_flight.values())) >= limit:
+            return Bottleneck.NODES
+        return None
+
+    def _awaits_start(self, key: ExecutionKey) -> bool:
+        execution = None if key in self._inbox.started else self._runs.execution(key)
+        return execution is not None and execution.state is ExecutionState.DISPATCHED
+
+    def add_dispatch(self, key: ExecutionKey) -> None:
+        node = key[3]
+        queue = self._queues.get(node)
+        if queue is None:
+            queue = self._queues[node] = _NodeQueue(self._now)
+        queue.keys.append(key)
+        self._check_node(node, queue)
+
+    def _check_node(self, node: str, queue: _NodeQueue) -> None:
+        excess = len(queue.keys) - MIN_NODE_QUEUE_DISPATCHES - queue.recent_starts
+        if excess >= 0:
+            self.busy.nodes.add(node)
+        if excess >= NODE_HEADROOM_DISPATCHES:
+            self.swamped.nodes.add(node)
+
+    def finish_step(self, *, has_due_fires: bool, held_by: Bottleneck | None = None) -> None:
+        """Note whether the step leaves due fires undecided."""
+        self.since = (self.since or self._now) if has_due_fires else 0
+        self.held_by = held_by
+
+    @property
+    def next_look(self) -> TimeNs:
+        """The time before which it is not worth planning for the fires that are due."""
+        return 0 if self.held_by is None else self._now + POLL_INTERVAL_NS
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether fires are late because there are too many."""
+        return 0 < self.since <= self._now - BEHIND_AFTER_NS
+
+    @property
+    def is_overloaded(self) -> bool:
+        """Whether the cluster has been behind for so long that it saves on the records of fires that don't run."""
+        return 0 < self.since <= self._now - OVERLOADED_AFTER_NS
+
+    @property
+    def bottleneck(self) -> Bottleneck:
+        """What due fires have mostly waited for in the last seconds."""
+        waits = self._recent_waits
+        longest = max(waits, key=waits.__getitem__, default=Bottleneck.LEADER)
+        total = sum(waits.values())
+        # A server's own node and history share the leader's processor, so they look slow when that is used up.
+        if self._recent_processor_time >= 0.85 * total:
+            return Bottleneck.LEADER
+        # A leader whose steps are full, but whose processor is mostly idle, waits for its commits.
+        is_idle = self._recent_processor_time < 0.5 * total
+        return Bottleneck.STORE if longest is Bottleneck.LEADER and is_idle else longest

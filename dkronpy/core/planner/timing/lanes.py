@@ -1,0 +1,155 @@
+"""Sorts the due fires (scheduled times) that the leader can't decide at once into lanes, so that some can overtake."""
+
+from __future__ import annotations
+
+import heapq
+from collections import Counter
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from dkronpy.core.model.job import CatchupPolicy, Job
+from dkronpy.core.planner.timing.timeline import FireTimeline
+from dkronpy.core.schedule import Schedule
+from dkronpy.core.values.units import SECOND, TimeNs
+
+MIN_CROWD_JOBS: Final = 200
+"""When this many jobs with the same schedule and priority wait, further ones are a crowd, which others overtake."""
+MIN_WINDOW_TO_WAIT_NS: Final = 10 * SECOND
+RUNS_AFTER_MISS: Final = 4
+"""A job that has lost fires goes first for this many runs. So jobs take turns, and one record covers many fires."""
+
+_Position = tuple[TimeNs, str]
+
+
+class Lane(NamedTuple):
+    """Fires that are decided in order of time and job. Lanes with a lower `rank` go first."""
+
+    rank: tuple[bool, int, bool, int]
+    can_wait: bool
+    """Whether the fires are held back while the cluster is busy. Others only wait while it is swamped."""
+    tags: tuple[tuple[str, str], ...]
+    """Jobs for other nodes have their own lanes, so that they don't wait for a slow node."""
+
+
+class WaitingFire(NamedTuple):
+    position: _Position
+    job: Job
+    schedule: Schedule
+    kind: object
+    """What the jobs of a crowd have in common."""
+
+
+class LanedTimeline(FireTimeline):
+    """A timeline whose due fires can move to lanes. A job has at most one fire there, its oldest undecided one."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.waiting: dict[str, WaitingFire] = {}
+        """The fires in the lanes, by job."""
+        self.turns = 0
+        """How many turns have passed since the oldest fire was preferred."""
+        # The heaps keep the positions of fires that no longer wait, until these come to the top.
+        self._by_time: list[_Position] = []
+        self._lanes: dict[Lane, list[_Position]] = {}
+        self._fronts: list[tuple[object, _Position, Lane]] = []
+        """A heap of the open lanes, as (rank, first fire, lane)."""
+        self._waiting_by_kind = Counter[object]()
+        self._claims: dict[str, int] = {}
+        """The jobs that go first because they have lost fires. The highest claim wins."""
+
+    def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
+        if self.waiting:
+            self._leave_lane(job.name)
+        super().put(job, schedule, after)
+
+    def remove(self, name: str) -> None:
+        self._leave_lane(name)
+        self._claims.pop(name, None)
+        super().remove(name)
+
+    def peek(self) -> _Position | None:
+        head = super().peek()
+        if not self.waiting:
+            return head
+        oldest = self.oldest().position
+        return oldest if head is None else min(oldest, head)
+
+    def is_due(self, now: TimeNs) -> bool:
+        head = self.peek()
+        return head is not None and head[0] <= now
+
+    def sort_due(self, now: TimeNs, limit: int, is_urgent: Callable[[Job], bool]) -> bool:
+        """Move up to `limit` due fires to their lanes, and return whether that was all."""
+        for _ in range(limit):
+            position = super().peek()
+            if position is None or position[0] > now:
+                return True
+            _, job, schedule = self.take()
+            self._enter_lane(position, job, schedule, urgent=is_urgent(job))
+        return False
+
+    def _enter_lane(self, position: _Position, job: Job, schedule: Schedule, *, urgent: bool) -> None:
+        # One-time jobs are all alike, although their times differ.
+        kind = urgent, job.priority, "@at" if job.schedule.startswith("@at") else job.schedule
+        self._waiting_by_kind[kind] += 1
+        in_crowd = self._waiting_by_kind[kind] > MIN_CROWD_JOBS
+        may_be_late = job.catchup.policy is not CatchupPolicy.NONE and job.catchup.window >= MIN_WINDOW_TO_WAIT_NS
+        rank = not urgent, -job.priority, in_crowd, -self._claims.get(job.name, 0)
+        lane = Lane(rank, in_crowd and may_be_late, tuple(job.tags.items()))
+        self.waiting[job.name] = WaitingFire(position, job, schedule, kind)
+        heapq.heappush(self._by_time, position)
+        positions = self._lanes.setdefault(lane, [])
+        heapq.heappush(positions, position)
+        if positions[0] is position:
+            heapq.heappush(self._fronts, (rank, position, lane))
+
+    def _leave_lane(self, name: str) -> None:
+        if (fire := self.waiting.pop(name, None)) is None:
+            return
+        self._waiting_by_kind[fire.kind] -= 1
+        if not self._waiting_by_kind[fire.kind]:
+            del self._waiting_by_kind[fire.kind]
+        if not self.waiting:
+            self._by_time.clear()
+            self._lanes.clear()
+            self._fronts.clear()
+
+    def oldest(self) -> WaitingFire:
+        """Return the oldest fire in the lanes, which must not be empty."""
+        fire = self._first(self._by_time)
+        assert fire is not None, "each waiting fire is in the heap"
+        return fire
+
+    def open_lanes(self) -> None:
+        """Open the lanes that `front` has closed."""
+        self._lanes = {lane: positions for lane, positions in self._lanes.items() if self._first(positions)}
+        self._fronts = sorted((lane.rank, positions[0], lane) for lane, positions in self._lanes.items())
+
+    def front(self, must_wait: Callable[[Job, bool], bool]) -> WaitingFire | None:
+        """Return the fire whose turn it is, and close the lanes before it, whose first fires `must_wait`. That function
+        gets the job and `Lane.can_wait`. The fire stays in its lane until the job is `put` again."""
+        while self._fronts:
+            rank, position, lane = self._fronts[0]
+            fire = self._first(self._lanes[lane])
+            if fire is not None and fire.position is not position:
+                heapq.heapreplace(self._fronts, (rank, fire.position, lane))
+            elif fire is None or must_wait(fire.job, lane.can_wait):
+                heapq.heappop(self._fronts)
+            else:
+                return fire
+        return None
+
+    def _first(self, positions: list[_Position]) -> WaitingFire | None:
+        while positions:
+            fire = self.waiting.get(positions[0][1])
+            if fire is not None and fire.position is positions[0]:
+                return fire
+            heapq.heappop(positions)
+        return None
+
+    def note_miss(self, name: str) -> None:
+        self._claims[name] = max(self._claims.get(name, 0) + 1, RUNS_AFTER_MISS)
+
+    def note_run(self, name: str) -> None:
+        if (claim := self._claims.pop(name, 0)) > 1:
+            self._claims[name] = min(claim, RUNS_AFTER_MISS) - 1

@@ -1,0 +1,320 @@
+"""An overloaded cluster keeps its pace, serves important jobs first, and accounts for each fire."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict, deque
+
+import pytest
+from msgspec.structs import replace
+
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job
+from dkronpy.core.model.outage import NotifySettings, Urgency
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
+from dkronpy.core.model.runs.explanation import explain_reason
+from dkronpy.core.planner.state import load
+from dkronpy.core.planner.state.load import Bottleneck
+from dkronpy.core.planner.step import PendingDispatch, Step
+from dkronpy.core.planner.timing import lanes
+from dkronpy.core.values.units import MILLISECOND, SECOND
+from tests.conftest import seeds
+from tests.simulation.core.test_backfills import done, wanted
+from tests.simulation.core.test_scheduling import check, owed, quiet, run
+from tests.simulation.world import SimulatedNode, World
+
+TICK = 100 * MILLISECOND
+UNLIMITED = 10_000
+URGENT = NotifySettings(level=Urgency.URGENT)
+
+
+@pytest.fixture(autouse=True)
+def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a few dozen jobs do what takes thousands."""
+    monkeypatch.setattr(lanes, "MIN_CROWD_JOBS", 3)
+    monkeypatch.setattr(load, "MIN_NODE_QUEUE_DISPATCHES", 2)
+    monkeypatch.setattr(load, "NODE_HEADROOM_DISPATCHES", 40)
+    monkeypatch.setattr(load, "MAX_PENDING_RESULTS", 30)
+
+
+class SlowWorld(World):
+    """A cluster whose leader, nodes and history each handle only so much in a tick."""
+
+    def __init__(self, seed: int, *, nodes: int = 1, faults: bool = False) -> None:
+        super().__init__(seed, nodes=nodes, faults=faults)
+        self.duration = MILLISECOND
+        self.fail_rate = 0
+        self.unsent: dict[str, deque[PendingDispatch]] = defaultdict(deque)
+        self.unwritten: deque[Execution] = deque()
+        self.processor_share = 0.1
+        self.most_runs = 0
+        self.speed_up()
+
+    def speed_up(self) -> None:
+        self.steps = self.writes = UNLIMITED
+        self.starts = dict.fromkeys(self.nodes, UNLIMITED)
+
+    def advance(self, ns: int, tick: int = TICK) -> None:
+        for _ in range(-(-ns // TICK)):
+            self.now += TICK
+            self._nodes_work()
+            if (scheduler := self.scheduler) is None:
+                continue
+            for node, queue in self.unsent.items():
+                World._carry_out(
+                    self, Step(dispatches=[queue.popleft() for _ in range(min(self.starts[node], len(queue)))])
+                )
+            for _ in range(min(self.writes, len(self.unwritten))):
+                World._archive(self, self.unwritten.popleft())
+            for _ in range(self.steps):
+                scheduler.load.observe(len(self.unwritten), int(self.now * self.processor_share))
+                if not self.step():
+                    break
+
+    def committed(self) -> None:
+        self.most_runs = max(self.most_runs, len(self.store.runs))
+
+    def take_lead(self) -> None:
+        self.unwritten.clear()
+        super().take_lead()
+
+    def _attach(self, node: SimulatedNode) -> None:
+        self.unsent[node.name].clear()
+        super()._attach(node)
+
+    def _carry_out(self, step: Step) -> None:
+        while step.dispatches:
+            dispatch = step.dispatches.pop(0)
+            self.unsent[dispatch.dispatch.node].append(dispatch)
+        super()._carry_out(step)
+
+    def _archive(self, execution: Execution) -> None:
+        if self.writes == UNLIMITED:
+            super()._archive(execution)
+        else:
+            self.unwritten.append(execution)
+
+    def finish(self) -> None:
+        self.speed_up()
+        quiet(self)
+
+    def delays(self, prefix: str, since: int = 0) -> list[int]:
+        """Return how late the runs of the jobs with this prefix have started."""
+        starts = [each for node in self.nodes.values() for each in node.starts.items()]
+        return [at - key[1] for key, at in starts if key[0].startswith(prefix) and at > since]
+
+
+def add_crowd(
+    world: World, count: int, policy: CatchupPolicy = CatchupPolicy.ALL, schedule: str = "* * * * * *"
+) -> None:
+    job = Job("", 0, schedule=schedule, catchup=Catchup(10 * SECOND, policy), tags={"node": "n1"})
+    for number in range(count):
+        world.put(replace(job, name=f"crowd-{number:03}"))
+
+
+def check_all(world: World) -> None:
+    for name, edits in world.store.edits.items():
+        check_counts(world, name, edits)
+        check(world, name, edits)
+
+
+def check_counts(world: World, name: str, edits: list[Edit]) -> None:
+    """Check that no fire is in two records."""
+    records = [each for each in world.history.values() if each.job == name and each.origin is None]
+    assert sum(each.count for each in records if each.attempt <= 1) == len(owed(edits, world.now)), name
+
+
+@pytest.mark.parametrize("policy", CatchupPolicy)
+def test_three_times_the_load_keeps_the_pace_and_starves_no_job(policy: CatchupPolicy) -> None:
+    world = SlowWorld(1)
+    world.starts["n1"] = 1
+    world.take_lead()
+    add_crowd(world, 30, policy)
+    world.advance(20 * SECOND)
+    since = world.now
+    world.advance(60 * SECOND)
+    runs = Counter(key[0] for key, at in world.nodes["n1"].starts.items() if at > since)
+    records = [each for each in world.history.values() if each.decided > since and not each.state.may_have_run]
+    assert runs.total() >= 0.95 * 600
+    assert len(runs) == 30
+    assert len(records) < runs.total() * (0.2 if policy is CatchupPolicy.ALL else 0.4)
+    assert world.most_runs < 80
+    assert all("the cluster was behind (its nodes" in explain_reason(each) for each in records)
+    latest = {CatchupPolicy.ALL: 10 * SECOND, CatchupPolicy.LATEST: SECOND, CatchupPolicy.NONE: SECOND}[policy]
+    assert all(each.decided - each.fire <= latest for each in world.history.values() if each.state.may_have_run)
+    world.finish()
+    check_all(world)
+
+
+@pytest.mark.parametrize("bottleneck", Bottleneck)
+def test_other_jobs_overtake_a_crowd_whatever_the_limit_is(bottleneck: Bottleneck) -> None:
+    world = SlowWorld(1)
+    world.take_lead()
+    add_crowd(world, 100)
+    world.put(Job("x-urgent", 0, schedule="* * * * * *", notify=URGENT))
+    world.put(Job("x-important", 0, schedule="* * * * * *", priority=1))
+    world.put(Job("x-ordinary", 0, schedule="*/2 * * * * *"))
+    world.put(Job("x-parent", 0, schedule="* * * * * *"))
+    world.put(Job("child", 0, parent_job="x-parent", notify=URGENT))
+    world.advance(2 * TICK)
+    if bottleneck is Bottleneck.NODES:
+        world.starts["n1"] = 4
+    elif bottleneck is Bottleneck.HISTORY:
+        world.writes = 4
+    else:
+        world.steps = 1
+        world.max_parts = 23
+        world.processor_share = 1 if bottleneck is Bottleneck.LEADER else 0.1
+    world.advance(15 * SECOND)
+    assert world.scheduler is not None
+    assert world.scheduler.load.is_overloaded
+    assert world.scheduler.load.bottleneck is bottleneck
+    assert max(world.delays("crowd")) > 5 * SECOND
+    assert len(world.delays("x-")) >= 48
+    assert max(world.delays("x-")) <= SECOND
+    assert world.most_runs < 120
+    late = [each for each in world.history.values() if (each.delay or 0) > 4 * SECOND]
+    assert {each.obstacle and each.obstacle.behind for each in late} == {bottleneck}
+
+
+def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:
+    world = SlowWorld(2)
+    world.starts["n1"] = 3
+    world.take_lead()
+    add_crowd(world, 200, schedule="2 * * * * *")
+    world.put(Job("tick", 0, schedule="* * * * * *"))
+    world.advance(9500 * MILLISECOND)
+    assert len(world.delays("crowd")) == 200
+    assert max(world.delays("tick")) <= SECOND
+    world.advance(2 * SECOND)
+    assert world.scheduler is not None
+    assert not world.scheduler.load.is_behind
+    assert all(state.early is None for state in world.store.states.values())
+
+
+def test_a_low_priority_does_not_starve() -> None:
+    world = SlowWorld(3)
+    world.starts["n1"] = 1
+    world.take_lead()
+    add_crowd(world, 30)
+    world.put(Job("low", 0, schedule="* * * * * *", priority=-100, catchup=Catchup(5 * SECOND)))
+    world.advance(40 * SECOND)
+    assert world.delays("low", since=world.now - 20 * SECOND)
+
+
+def test_a_slow_node_does_not_delay_the_crowd_of_another() -> None:
+    world = SlowWorld(4, nodes=2)
+    world.starts["n1"] = 1
+    world.take_lead()
+    add_crowd(world, 30)
+    for number in range(10):
+        world.put(Job(f"other-{number}", 0, schedule="* * * * * *", tags={"node": "n2"}))
+    world.advance(15 * SECOND)
+    assert len(world.delays("other")) >= 140
+    assert max(world.delays("other")) <= SECOND
+
+
+def test_the_backlog_of_a_history_outage_delays_no_run() -> None:
+    world = SlowWorld(5)
+    world.take_lead()
+    assert world.scheduler is not None
+    for backlog, bottleneck in ((0, None), (5000, None), (4000, None), (4030, Bottleneck.HISTORY)):
+        world.scheduler.load.observe(backlog, 0)
+        world.scheduler.load.update(world.now)
+        assert world.scheduler.load.busy.bottleneck is bottleneck
+
+
+def mixed_jobs(world: World) -> list[Job]:
+    rng = world.rng
+    return [
+        Job(
+            f"job-{number:02}",
+            0,
+            schedule=rng.choice(["* * * * * *", "* * * * * *", "*/2 * * * * *", "@every 3s"]),
+            catchup=Catchup(rng.choice([3, 10, 60]) * SECOND, rng.choice(list(CatchupPolicy))),
+            concurrency=rng.choice([Concurrency.ALLOW, Concurrency.FORBID]),
+            priority=rng.choice([0, 0, 0, 5, -5]),
+            shadow=rng.random() < 0.1,
+            tags={"node": rng.choice(["n1", "n1", "n2"])},
+        )
+        for number in range(24)
+    ]
+
+
+class CrashingWorld(SlowWorld):
+    """Its leaders live long enough to be overloaded."""
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed, nodes=2, faults=True)
+        self.steps = self.rng.choice([1, UNLIMITED])
+        self.max_parts = self.rng.choice([12, 60])
+        self.starts["n1"] = 1
+        self.overtakes = 0
+
+    def _chance(self, probability: float) -> bool:
+        return super()._chance(probability / 5)
+
+    def committed(self) -> None:
+        self.overtakes += any(state.early is not None for state in self.store.states.values())
+
+
+@pytest.mark.parametrize("seed", seeds(6, full=200))
+def test_every_fire_has_one_outcome_with_new_leaders_edits_pauses_chains_and_backfills(seed: int) -> None:
+    world = CrashingWorld(7000 + seed)
+    world.take_lead()
+    for job in mixed_jobs(world):
+        world.put(job)
+    world.put(Job("parent", 0, schedule="*/2 * * * * *", tags={"node": "n1"}))
+    world.put(Job("child", 0, parent_job="parent", tags={"node": "n2"}, notify=URGENT))
+    world.put(Job("past", 0, schedule="@manually", tags={"node": "n2"}))
+    run(world, 5)
+    world.backfill("past", wanted(world, 10))
+    for number in range(8):
+        run(world, world.rng.randint(2, 9))
+        world.put(world.rng.choice(mixed_jobs(world)))
+        if number in (3, 4):
+            world.pause(number == 3)
+        if number == 6:
+            world.crash()
+            world.advance(world.rng.choice([0, 40]) * SECOND)
+    world.finish()
+    assert world.overtakes
+    del world.store.edits["child"]
+    check_all(world)
+    assert len(done(world, "past")) == 10
+    runs = Counter(each.job for each in world.history.values() if each.state is ExecutionState.SUCCESS)
+    paused = sum(each.job == "child" and each.reason == Reason.PAUSED for each in world.history.values())
+    assert runs["child"] + paused == runs["parent"]
+
+
+@pytest.mark.parametrize("seed", seeds(4, full=200))
+def test_no_fire_is_lost_or_repeated_when_the_leader_sees_edits_late(seed: int) -> None:
+    world = CrashingWorld(8000 + seed)
+    world.lag = 6 * SECOND
+    world.take_lead()
+    for job in mixed_jobs(world):
+        world.put(job)
+    for _ in range(40):
+        run(world, 1)
+        for job in mixed_jobs(world)[:3]:
+            world.put(job)
+    run(world, 7)
+    ended = world.now
+    world.finish()
+    for name, edits in world.store.edits.items():
+        records = [each for each in world.history.values() if each.job == name]
+        for fire in owed(edits, ended):
+            assert sum(each.fire <= fire <= max(each.fire, each.last) for each in records) == 1, (name, fire)
+
+
+@pytest.mark.parametrize("seed", seeds(4, full=200))
+def test_a_corrected_clock_neither_repeats_nor_loses_a_fire_that_has_overtaken(seed: int) -> None:
+    world = CrashingWorld(9000 + seed)
+    world.take_lead()
+    for job in mixed_jobs(world):
+        world.put(job)
+    run(world, 3)
+    world.clock_off = 25 * SECOND
+    run(world, 12)
+    world.clock_off = 0
+    run(world, 30)
+    world.finish()
+    check_all(world)
