@@ -14,12 +14,11 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch
+from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, CHAIN_TIME_VARIABLE
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.process_limits import ProcessLimits
 from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig, parse_shell
-from dkronpy.core.planner.placement.chain_variables import CHAIN_TIME_VARIABLE
-from dkronpy.core.planner.placement.targeting import AUTOMATIC_VARIABLES
 from dkronpy.runner.shell import build_argv, merge_job_variables
 from dkronpy.runner.system.priority import read_ulimit
 from dkronpy.runner.system.users import list_groups

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun
+from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 
-CHAIN_TIME_VARIABLE: Final = "CHAIN_SCHEDULE_TIME"
 MAX_VARIABLES_BYTES: Final = 64_000
 MAX_ECS_VARIABLES_BYTES: Final = 2000
 """ECS refuses a task whose command and variables exceed 8 kB together."""

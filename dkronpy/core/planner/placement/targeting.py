@@ -12,6 +12,7 @@ from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.nodes.member import Member, MemberStatus, has_zero_count, split_tag_count, strip_tag_count
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Trigger
+from dkronpy.core.model.runs.variables import PREVIOUS_RUN_VARIABLES
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.options.later_options import find_option_after_0_3
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
@@ -154,19 +155,6 @@ class CandidateNodes:
 JOB_GROUP_KEY = "job_group"
 """The metadata key of a job that sets JOB_GROUP."""
 
-_PREVIOUS_RUN_VARIABLES: Final = {
-    prefix: tuple(f"{prefix}_{name}" for name in ("RUN_ID", "SCHEDULE_TIME", "START_TIME", "STOP_TIME", "EXIT_CODE"))
-    for prefix in ("PREVIOUS", "PREVIOUS_GOOD", "PREVIOUS_BAD")
-}
-
-AUTOMATIC_VARIABLES: Final = frozenset[str]().union(
-    ("DKRON_JOB_NAME", "DKRON_EXECUTION_ID", "DKRON_FIRE_TIME", "DKRON_ATTEMPT", "DKRON_EPOCH", "ENV_JOB_NAME"),
-    ("JOB_NAME", "JOB_GROUP", "RUN_ID", "SCHEDULE_TIME", "CONCURRENCY_GROUP", "DSARI"),
-    ("TRIGGER_TYPE", "TRIGGER_KIND", "TRIGGER_BY", "TRIGGER_DESCRIPTION", "TRIGGER_DATA"),
-    *_PREVIOUS_RUN_VARIABLES.values(),
-)
-"""Nodes that limit commands accept no other variables, so add a name here one release before it is set."""
-
 
 def build_automatic_env(job: Job, execution: Execution, state: JobState | None, epoch: int) -> dict[str, str]:
     """Return the variables for an execution. `epoch` is the term of the leader that dispatches it."""
@@ -219,7 +207,7 @@ def _add_previous_runs(env: dict[str, str], state: JobState) -> None:
             "" if summary.exit_code is None else str(summary.exit_code),
         )
         for name in (prefix, "PREVIOUS") if summary is last else (prefix,):
-            keys = _PREVIOUS_RUN_VARIABLES[name]
+            keys = PREVIOUS_RUN_VARIABLES[name]
             env.update(zip(keys, values, strict=True))
             if summary.started is None:
                 del env[keys[2]]  # …_START_TIME

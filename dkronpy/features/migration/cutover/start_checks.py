@@ -12,9 +12,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.shell import SHELL_ARGV, ShellConfig, parse_shell
-from dkronpy.core.planner.placement.targeting import AUTOMATIC_VARIABLES
 from dkronpy.features.migration.cutover.probe import build_probe
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.system.capabilities import may_change_users
