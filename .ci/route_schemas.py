@@ -91,7 +91,7 @@ ENTRY_PATTERN = re.compile(r"^([a-z0-9_.]+): (.*(?:\n +.*)*)", re.MULTILINE)
 
 def describe_paths(registry: ResponseSchemas, describe_struct: Callable[[type], Schema]) -> Schema:
     """Return the `paths` of openapi.yaml. `describe_struct` returns the schema of a struct that a request sends."""
-    import_module("dkronpy.agent.features")  # This loads the resources of dkronpy.api and of dkronpy.features.
+    import_module("dkronpy.agent.server.agent")  # This loads the resources of the API and of the features.
     paths: Schema = {}
     for resource in _subclasses(Resource):
         if not resource.tag or not resource.__module__.startswith("dkronpy."):
