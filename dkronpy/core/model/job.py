@@ -21,8 +21,8 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.parameter import Parameter, find_parameter_problems
 from dkronpy.core.model.retention import JobRetention
-from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR
-from dkronpy.core.options.hidden_options import mask_hidden_options
+from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
+from dkronpy.core.options.hidden_options import hidden_executor_options, mask_hidden_options
 from dkronpy.core.options.option_texts import options_as_text
 from dkronpy.core.values.document import READ_ONLY, Document
 from dkronpy.core.values.fields import (
@@ -285,7 +285,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     def to_document(self, before: Job | None = None) -> dict[str, Any]:
         """Return the definition without secret options, but mark the secrets that differ from those in `before`."""
         document = super().to_document()
-        if self.processors or self.executor not in BUILT_IN_EXECUTORS:
+        if self.processors or hidden_executor_options(self.executor, self.executor_config):
             document.update(mask_hidden_options(self, before or self))
         if self.empty_concurrency:
             document["concurrency"] = ""

@@ -70,6 +70,12 @@ class StateTable(MutableMapping[str, JobState]):
         entry = self._entries.get(name, default)
         return entry if isinstance(entry, JobState) else entry.value
 
+    def __copy__(self) -> StateTable:
+        copy = StateTable({}, {})
+        copy._entries = self._entries.copy()
+        copy._notable = self._notable.copy()
+        return copy
+
     def __getitem__(self, name: str) -> JobState:
         entry = self._entries[name]
         return entry if isinstance(entry, JobState) else entry.value

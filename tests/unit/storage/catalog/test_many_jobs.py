@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import random
 
 import pytest
@@ -70,8 +71,10 @@ async def test_the_echo_of_an_older_state_does_not_replace_the_leaders_newer_one
         scheduler = SchedulerState(take_snapshot(mirror, {}, NOW), epoch=1, rng=random.Random(1), now=NOW)
         mirror.subscribe(lambda changes: [apply_change(scheduler, each, fires_suspended=False) for each in changes])
         assert scheduler.state("a") == WORKING
+        before = copy.copy(scheduler.states)
         newest = scheduler.states["a"] = replace(WORKING, success_count=5)
         for state in (replace(WORKING, success_count=4), newest):
             await mirror.wait_for_revision(await store.commit([], [Put(KEYS.state("a"), encode(state))]))
             assert scheduler.state("a") == newest
         assert scheduler.state("a") is mirror.states["a"].value
+        assert before == {"a": WORKING}
