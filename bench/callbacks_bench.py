@@ -39,8 +39,8 @@ from tests.support.callbacks import Call, callback_job, receiving
 PROBES = {"urgent": {"notify": {"level": "urgent"}}, "priority": {"priority": 50}, "ordinary": {}}
 PROBE_PERIOD = 10
 """Of each kind, one probe fires every second. A call is taken for the last fire of its probe before it."""
-SLOWEST_CREATION = 700
-"""A burst is planned for the time at which its jobs exist, if only so many are created each second."""
+SLOWEST_CREATION = 1000
+"""The jobs begin to fire at the time at which they all exist, if only so many are created each second."""
 BURST_PATIENCE = 20
 """A burst is over when none of its calls has arrived for this many seconds."""
 
@@ -127,22 +127,25 @@ class Measurement:
     def _create_jobs(self) -> int:
         """Return the second at which the measurement begins."""
         load = self._load
-        burst_at = int(time.time()) + load.jobs // SLOWEST_CREATION + 3
+        first = int(time.time()) + load.jobs // SLOWEST_CREATION + 2
+        fields = {"concurrency": "forbid", "starts_at": time.strftime("%FT%TZ", time.gmtime(first))}
+        if load.burst:
+            fields |= {"schedule": time.strftime("%S %M %H * * *", time.gmtime(first)), "catchup": {"window": "10m"}}
 
         def job(number: int) -> dict[str, object]:
-            periodic = f"{load.second_of(number)}/{load.every} * * * * *"
-            schedule = time.strftime("%S %M %H * * *", time.gmtime(burst_at)) if load.burst else periodic
-            return callback_job(f"job-{number}", schedule, self._url) | {"concurrency": "forbid"}
+            return callback_job(f"job-{number}", f"{load.second_of(number)}/{load.every} * * * * *", self._url) | fields
 
         probes = [
-            callback_job(f"{kind}-{second}", f"{second}/{PROBE_PERIOD} * * * * *", self._url) | fields
-            for kind, fields in (PROBES if load.probes else {}).items()
+            callback_job(f"{kind}-{second}", f"{second}/{PROBE_PERIOD} * * * * *", self._url) | rank
+            for kind, rank in (PROBES if load.probes else {}).items()
             for second in range(PROBE_PERIOD)
         ]
         asyncio.run(create(self._server, [*probes, *map(job, range(load.jobs))]))
-        if load.burst and time.time() > burst_at - 1:
+        if not load.burst:  # At least one period passes first, in which connections are made and a backlog builds up.
+            return (max(int(time.time()), first) // load.every + 2) * load.every
+        if time.time() > first - 1:
             raise RuntimeError(f"fewer than {SLOWEST_CREATION} jobs were created each second")
-        return burst_at if load.burst else (int(time.time()) // load.every + 2) * load.every
+        return first
 
     def _wait(self, start: int) -> None:
         if not self._load.burst:
