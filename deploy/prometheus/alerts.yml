@@ -158,6 +158,14 @@ groups:
           summary: Fires have been due for {{ $value | humanizeDuration }} without a decision
           description: The leader can't write to its store, or lacks the processor time to keep up.
 
+      - alert: DkronBehind
+        expr: max(dkron_cursor_lag_seconds{job="dkron"}) * on () group_right () max by (part) (dkron_bottleneck{job="dkron"} == 1)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster is {{ $value | humanizeDuration }} behind, limited by its {{ $labels.part }}
+          description: More runs are due than it can start. Run dkron status to see what to do.
+
       # Does not include the time that runs wait for their turn, for example because their concurrency group is full.
       - alert: DkronRunsLate
         expr: histogram_quantile(0.99, sum by (le) (rate(dkron_dispatch_seconds_bucket{job="dkron"}[5m]))) > 2

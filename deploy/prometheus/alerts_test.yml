@@ -19,6 +19,26 @@ tests:
               summary: No dkron server leads
               description: No run starts. Check that the servers are up and can reach the store.
 
+  - name: the cluster is behind until it has caught up
+    interval: 1m
+    input_series:
+      - series: dkron_cursor_lag_seconds{job="dkron", instance="server-1:8080"}
+        values: 0 20 45 0
+      - series: dkron_bottleneck{job="dkron", instance="server-1:8080", part="nodes"}
+        values: 0 1 1 0
+      - series: dkron_bottleneck{job="dkron", instance="server-1:8080", part="leader"}
+        values: 0 0 0 0
+    alert_rule_test:
+      - {eval_time: 1m, alertname: DkronBehind}
+      - eval_time: 2m
+        alertname: DkronBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, part: nodes}
+            exp_annotations:
+              summary: The cluster is 45s behind, limited by its nodes
+              description: More runs are due than it can start. Run dkron status to see what to do.
+      - {eval_time: 3m, alertname: DkronBehind}
+
   - name: no server is scraped
     interval: 30s
     alert_rule_test:

@@ -19,6 +19,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.options.checks import PerformanceValue, parse_performance_data
 from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 
@@ -111,6 +112,12 @@ class LeaderView:
         first = self.scheduler.timeline.peek()
         return max(self.now() - first[0], 0) / 1e9 if first is not None else 0
 
+    @property
+    def bottleneck(self) -> Bottleneck | None:
+        """What limits the cluster, if it has more fires than it can handle."""
+        load = self.scheduler.load
+        return load.bottleneck if load.is_overloaded else None
+
     def exported_jobs(self) -> list[str]:
         """Return the names of all jobs except shadow jobs."""
         return [name for name, job in self.scheduler.jobs.items() if not job.shadow]
@@ -144,6 +151,8 @@ class LeaderGauges(Collector):
             ("dkron_history_away_seconds", "How long the history has not been writable, 0 if it is.", unavailable),
         ):
             yield GaugeMetricFamily(name, help_text, value=value)
+        parts = {part.value: float(part is leader.bottleneck) for part in Bottleneck}
+        yield labelled_gauge("dkron_bottleneck", "1 for the part that keeps the cluster behind.", "part", parts)
 
 
 @dataclass(eq=False)

@@ -11,8 +11,9 @@ from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.faults import ClusterCheck, Fault, RaisedBy
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.core.values.units import DAY, SECOND, TimeNs
+from dkronpy.core.values.units import DAY, SECOND, TimeNs, format_approximate_duration
 from dkronpy.features.alerts.kinds import CHANNELS, NOTIFICATIONS
 from dkronpy.features.alerts.messages.message import to_sentence
 from dkronpy.features.alerts.model.notification import Notification
@@ -24,6 +25,9 @@ ALARM_DELAY_SECONDS: Final = 300.0
 HISTORY_ALARM_DELAY_SECONDS: Final = 120.0
 CHANNEL_ALARM_DELAY_SECONDS: Final = 900.0
 """This delay is longer, because mail servers may defer a new sender's first message for some minutes."""
+BEHIND_ALARM: Final = "behind"
+BEHIND_ALARM_DELAY_SECONDS: Final = 60.0
+"""A burst of fires that is worked off sooner is only a warning."""
 LONG_PAUSE_NS: Final = DAY
 
 MAX_LISTED_NAMES: Final = 5
@@ -32,6 +36,18 @@ _CHANNEL_FAILURE_NOTE: Final = (
     "Until that is repaired, some people may not hear of jobs that fail. Messages that wait are sent within 5 minutes "
     "after the repair."
 )
+_BOTTLENECK_ADVICE: Final = {
+    Bottleneck.NODES: "Its nodes are the limit. Add nodes that the jobs' tags can pick, or run the jobs less often.",
+    Bottleneck.LEADER: (
+        "The leader's processor is the limit. Run the jobs on other nodes than the servers, give the servers faster "
+        "processors, or run the jobs less often."
+    ),
+    Bottleneck.STORE: (
+        "The leader's store is the limit. Give it a faster disk and a faster network, and check that nothing else "
+        "keeps the leader's machine busy."
+    ),
+    Bottleneck.HISTORY: "The run history is the limit. Give its database a faster disk or a larger machine.",
+}
 
 FaultsByAlarm = dict[str, Fault]
 
@@ -59,6 +75,7 @@ def cluster_checks(host: FeatureHost) -> list[ClusterCheck]:
         ClusterCheck(
             name="history", probe=lambda: _history_faults(host), resolved_text="The run history can be written again"
         ),
+        ClusterCheck(name=BEHIND_ALARM, probe=lambda: behind_faults(host), resolved_text="The cluster has caught up"),
         ClusterCheck(name="pause", probe=lambda: _pause_faults(host), resolved_text="Scheduling is no longer paused"),
         ClusterCheck(
             name="channel",
@@ -105,6 +122,17 @@ def _history_faults(host: FeatureHost) -> FaultsByAlarm:
     effect = "Jobs still run, and their results wait on the nodes' disks."
     fix = "Check that the history's database is up, has free space, and can be reached from the servers."
     return {"history": Fault("The run history can't be written.", f"{effect} {fix}", HISTORY_ALARM_DELAY_SECONDS)}
+
+
+def behind_faults(host: FeatureHost) -> FaultsByAlarm:
+    lead = host.metrics.leader_view
+    if lead is None or (bottleneck := lead.bottleneck) is None:
+        return {}
+    amount = f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."
+    effect = "Urgent jobs and higher priorities go first. Other runs start late, or are recorded as missed."
+    details = f"{amount} {_BOTTLENECK_ADVICE[bottleneck]} {effect}"
+    title = "The cluster is behind: more runs are due than it can start."
+    return {BEHIND_ALARM: Fault(title, details, BEHIND_ALARM_DELAY_SECONDS, updates_alarm=True)}
 
 
 def _pause_faults(host: FeatureHost) -> FaultsByAlarm:

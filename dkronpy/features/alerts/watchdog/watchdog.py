@@ -22,7 +22,13 @@ from dkronpy.features.alerts.state.silences import silent_until
 from dkronpy.features.alerts.store.alarms import AlarmWriter, open_alarms
 from dkronpy.features.alerts.watchdog import node_faults
 from dkronpy.features.alerts.watchdog.alarms import AlarmReconciler
-from dkronpy.features.alerts.watchdog.cluster_faults import isolated_server_fault, no_leader_fault, overdue_fires_fault
+from dkronpy.features.alerts.watchdog.cluster_faults import (
+    BEHIND_ALARM,
+    behind_faults,
+    isolated_server_fault,
+    no_leader_fault,
+    overdue_fires_fault,
+)
 from dkronpy.features.alerts.watchdog.growth import GrowthWatcher, was_single_node
 from dkronpy.features.alerts.watchdog.health_poller import HealthPoller
 from dkronpy.features.alerts.watchdog.heartbeat import send_heartbeats
@@ -62,7 +68,7 @@ class Watchdog:
             mirror, alarms, lambda: with_limits(host.nodes(), mirror.node_limits), host.is_leader, alone_before
         )
         self.warnings: list[str] = []
-        """The titles of the other nodes' faults, including faults that are not alarms yet."""
+        """The other nodes' faults, and whether the cluster is behind, including faults that are not alarms yet."""
         self._impaired_nodes: set[str] = set()
         """The nodes that had a fault at the last check, such as a full disk, that makes all starts fail."""
         self._epoch = 0
@@ -115,6 +121,7 @@ class Watchdog:
         # A fault has an infinite delay if another fault's alarm covers it.
         of_others = (fault for name, fault in faults.items() if node_of_alarm(name) != self._name)
         self.warnings = [fault.title for fault in of_others if fault.alarm_after_seconds < math.inf]
+        self.warnings += [fault.text for fault in behind_faults(self._host).values()]
         if self._host.mirror.healthy:
             await self._growth.record(time.monotonic())
             for check in self._host.checks.values():
@@ -155,6 +162,8 @@ class Watchdog:
         leader = self._host.leader()
         overdue = self._overdue_fires()
         if leader is None or not overdue or self._is_leader_idle():
+            return {}
+        if BEHIND_ALARM in open_alarms(self._host.mirror):  # That explains them, and another leader would not help.
             return {}
         return {"fires": overdue_fires_fault(leader, overdue)}
 

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Pause
+from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.values.units import DAY
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.watchdog.cluster_faults import (
@@ -21,9 +22,12 @@ from tests.support.agents.host import fake_host
 NOW = 1_800_000_000 * 10**9
 
 
-def of_cluster(nodes=(), drained=(), failing_members=(), history_away=0.0, pause=None, now=NOW) -> dict[str, str]:
+def of_cluster(
+    nodes=(), drained=(), failing_members=(), history_away=0.0, pause=None, now=NOW, bottleneck=None
+) -> dict[str, str]:
     mirror = SimpleNamespace(drains=drained, pause=pause and Versioned(pause, 1), table=lambda _: {})
-    metrics = SimpleNamespace(leader_view=SimpleNamespace(history_unavailable_seconds=lambda: history_away))
+    lead = SimpleNamespace(history_unavailable_seconds=lambda: history_away, bottleneck=bottleneck, lag_seconds=75)
+    metrics = SimpleNamespace(leader_view=lead)
     host = fake_host(
         mirror=mirror,
         metrics=metrics,
@@ -38,6 +42,13 @@ def test_only_nodes_that_vanished_are_gone() -> None:
     nodes = [Member(status.name.lower(), "", 1, {}, status) for status in MemberStatus]
     assert set(of_cluster(nodes=nodes)) == {"node/failed"}
     assert of_cluster(nodes=nodes, drained={"failed"}) == {}, "it was taken out of service first"
+
+
+def test_a_cluster_that_is_behind_says_by_how_much_and_what_the_limit_is() -> None:
+    for bottleneck in Bottleneck:
+        faults = of_cluster(bottleneck=bottleneck)
+        assert faults.keys() == {"behind"}
+        assert re.search(rf"1m 15s.*{bottleneck}[^.]* the limit", faults["behind"])
 
 
 def test_a_pause_is_a_fault_once_it_is_long() -> None:

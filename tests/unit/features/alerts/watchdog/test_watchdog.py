@@ -11,7 +11,9 @@ from typing import Any, cast
 import pytest
 
 from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.watchdog.watchdog import LEADER_IDLE_SECONDS, Watchdog
+from dkronpy.storage.catalog.mirror import Versioned
 from tests.support.agents.host import fake_host
 
 NOW = 1_800_000_000 * SECOND
@@ -104,6 +106,15 @@ def test_a_leader_that_decides_nothing(world: World) -> None:
     assert set(world.watchdog._overdue_fires()) == {"backup"}
     world.watchdog._last_commit_seen = time.monotonic() - LEADER_IDLE_SECONDS - 1
     assert "200 s" in world.standstill
+
+
+def test_fires_that_wait_because_the_cluster_is_behind_raise_no_second_alarm(world: World) -> None:
+    world.head, world.lead.lag_seconds = (NOW - 200 * SECOND, "backup"), 200.0
+    alarms: dict[str, Versioned[Alarm]] = {}
+    world.mirror.table = lambda _: alarms
+    assert world.watchdog._undecided_fires().keys() == {"fires"}
+    alarms["behind"] = Versioned(Alarm("The cluster is behind.", NOW, "s1"), 1)
+    assert world.watchdog._undecided_fires() == {}
 
 
 def test_a_follower_names_a_leader_that_decides_nothing(world: World) -> None:
