@@ -6654,6 +6654,10 @@ components:
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
         tlsRootCAs: {type: string, x-type: text, description: 'The content of such a file, so that the nodes need none.'}
         noProxy: {type: string, x-type: boolean, description: 'Connects directly, even if the agent''s environment names a proxy.'}
+        signingSecret: {type: string, x-type: secret, description: 'Signs each call as Standard Webhooks specifies: one whsec_ secret, or
+            several with blanks between them.'}
+        maxCallsPerHost: {type: string, x-type: integer, description: 'The call waits while its node has this many in flight to the same
+            host, from jobs with this option.'}
     KafkaOptions:
       type: object
       description: Sends a message to a topic of Kafka.

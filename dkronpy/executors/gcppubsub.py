@@ -17,7 +17,7 @@ from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors.contract import ExecutorOptions, Failed, missing_package
 from dkronpy.executors.publisher import Request
 from dkronpy.plugins.options import Duration, Secret
-from dkronpy.runner.http_progress import describe_connect_error
+from dkronpy.runner.http.progress import describe_connect_error
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.proxies import proxy_middleware
 from dkronpy.util.tls.outgoing import https_context

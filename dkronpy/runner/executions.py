@@ -311,7 +311,7 @@ class ExecutionManager(ExecutionListener):
         if isinstance(config, ExecutorConfigError):
             self.on_finished(execution, ExecutionState.FAILED, error=str(config))
         elif not isinstance(config, ShellConfig):
-            self._start_http_request(execution, config)
+            self._start_http_request(execution, config, dispatch)
         elif (needs_user_lookup(config) or config.env_file) and execution.user_lookup is None:
             execution.pending_start = unstarted
             self._prepare(execution, config, dispatch)
@@ -329,7 +329,7 @@ class ExecutionManager(ExecutionListener):
         execution.user_lookup = self._loop.create_task(self._launcher.prepare(config, dispatch))
         execution.user_lookup.add_done_callback(done)
 
-    def _start_http_request(self, execution: LocalExecution, config: HttpConfig) -> None:
+    def _start_http_request(self, execution: LocalExecution, config: HttpConfig, dispatch: Dispatch) -> None:
         def write(data: bytes) -> None:
             execution.output.append(data)
             self.on_output(execution)
@@ -352,7 +352,8 @@ class ExecutionManager(ExecutionListener):
                     self.on_finished(execution, state, error=error, quiet=True, connect_error=connect_error)
 
         self.on_started(execution, Spawned(execution.id, time.time_ns()))
-        execution.http_task = self._loop.create_task(self._http.run(config, write, execution.output.piece_bytes))
+        call = self._http.run(dispatch, config, write, execution.output.piece_bytes)
+        execution.http_task = self._loop.create_task(call)
         execution.http_task.add_done_callback(done)
 
     def _report_new_output(self) -> None:

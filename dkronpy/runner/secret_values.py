@@ -11,17 +11,18 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, TypeAlias
-from urllib.parse import quote
+from urllib.parse import quote, unquote, urlsplit
 
 import msgspec
 
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.options.executors import HostedConfig
-from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.options.http import SIGNING_OPTION, HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError, validate_http_url
 from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.options.webhooks import parse_signing_keys
 from dkronpy.core.values.environment import fill_placeholders, find_secret_names, is_url_with_secrets
-from dkronpy.util.net.requests import verbatim_url
+from dkronpy.util.net.urls import split_url
 
 # ---- Replaces secrets in the output of a job by `***`, also if they arrive in pieces.
 
@@ -178,6 +179,8 @@ def fill_in_secrets(dispatch: Dispatch, config: _Config) -> tuple[Dispatch, _Con
         return dispatch, msgspec.structs.replace(config, env=env)
     headers = tuple((name, fill_placeholders(text, secrets)) for name, text in config.headers)
     config = msgspec.structs.replace(config, headers=headers, body=fill_placeholders(config.body, secrets))
+    if names := find_secret_names(dispatch.config.get(SIGNING_OPTION, "")):
+        config = msgspec.structs.replace(config, signing_keys=config.signing_keys + _read_signing_keys(names, secrets))
     if not is_url_with_secrets(config.url):
         return dispatch, config
     url, forms = _fill_url(config.url, secrets)
@@ -185,6 +188,18 @@ def fill_in_secrets(dispatch: Dispatch, config: _Config) -> tuple[Dispatch, _Con
     encoded = {f"({index})": form for index, form in enumerate(forms)}
     dispatch = msgspec.structs.replace(dispatch, secrets=secrets | encoded)
     return dispatch, msgspec.structs.replace(config, url=url, display_url=config.url)
+
+
+def _read_signing_keys(names: Sequence[str], secrets: Mapping[str, str]) -> tuple[bytes, ...]:
+    """Return the keys in the stored secrets with these names. Raises ExecutorConfigError."""
+    keys: tuple[bytes, ...] = ()
+    for name in names:
+        try:
+            keys += parse_signing_keys(secrets[name])
+        except ValueError as error:
+            problem = f"{name} {error}, and store it with dkron secret set {name}"
+            raise ExecutorConfigError([(f"executor_config.{SIGNING_OPTION}", problem)]) from None
+    return keys
 
 
 def _fill_url(template: str, secrets: Mapping[str, str]) -> tuple[str, list[str]]:
@@ -207,9 +222,10 @@ def _list_url_forms(secret: str) -> tuple[str, ...]:
     """Return the forms that a secret takes in a request's path and query. If the secret is a whole URL, return its
     path, query and password. Raises ValueError."""
     if not secret.lower().startswith(("http://", "https://")):
-        return (verbatim_url(f"http://host/{secret}").raw_path_qs[1:],)
-    url = verbatim_url(secret)
-    return url.raw_path_qs, url.raw_path, url.raw_query_string, url.password or ""
+        return (split_url(f"http://host/{secret}")[1][1:],)
+    server, target = split_url(secret)
+    path, _, query = target.partition("?")
+    return target, path, query, unquote(urlsplit(server).password or "")
 
 
 def encrypt_secrets(secrets: Sequence[str]) -> tuple[bytes, str]:

@@ -237,6 +237,7 @@ class Node:
             knows_later_options=True,
             knows_scripts=True,
             knows_process_limits=True,
+            knows_callback_options=True,
             limits=self._limits().for_announcement(),
         )
         self._send(inventory)

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any, Final, Protocol
 
 from dkronpy.core.options import executors
+from dkronpy.core.options.http import SIGNING_OPTION
 from dkronpy.core.options.options import OptionType, PluginDescription
 from dkronpy.core.options.processors import BUILT_IN_PROCESSORS, PROCESSORS
 from dkronpy.core.values.environment import secret_placeholder, without_placeholders
@@ -30,7 +31,9 @@ _MAX_PATH_CHARS: Final = 255
 
 
 def hidden_executor_options(executor: str, config: Mapping[str, str]) -> list[str]:
-    return [] if executor in executors.BUILT_IN_EXECUTORS else _find_hidden(executors.find_executor(executor), config)
+    if executor in executors.BUILT_IN_EXECUTORS and SIGNING_OPTION not in config:
+        return []  # This is the case for nearly all jobs.
+    return _find_hidden(executors.find_executor(executor), config)
 
 
 def hidden_processor_options(processor: str, options: Mapping[str, str]) -> list[str]:

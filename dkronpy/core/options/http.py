@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 import warnings
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -17,12 +18,19 @@ from dkronpy.core.options.options import (
     PluginDescription,
     PluginOption,
     parse_boolean,
+    parse_integer,
     reject_nul,
     validate_http_url,
 )
-from dkronpy.core.values.environment import is_url_with_secrets, without_placeholders
+from dkronpy.core.options.webhooks import ID_HEADER, SIGNATURE_HEADER, TIMESTAMP_HEADER, parse_signing_keys
+from dkronpy.core.values.environment import find_secret_names, is_url_with_secrets, without_placeholders
 from dkronpy.core.values.go_pattern import Pattern, PatternError, compile_go_pattern
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
+
+SIGNING_OPTION: Final = "signingSecret"
+HOST_LIMIT_OPTION: Final = "maxCallsPerHost"
+MAX_CALLS_PER_HOST: Final = 10_000
+"""This also limits jobs without the option. Linux has about 28,000 ports for the connections to one address."""
 
 _MAX_PATTERN_CHARS: Final = 10_000
 _LAST_LISTED_CHAR: Final = 0xFFFF
@@ -36,25 +44,29 @@ _CERTIFICATE_PATTERN: Final = re.compile(r"(?a)-----BEGIN CERTIFICATE-----[A-Za-
 class HttpConfig(msgspec.Struct, frozen=True, gc=False):
     """The parsed options of the executor `http`. A `timeout` of 0 means no limit."""
 
-    method: str
-    url: str
-    headers: tuple[tuple[str, str], ...]
-    body: str
-    timeout: DurationNs
-    success_codes: tuple[int, ...]
+    method: str = ""
+    url: str = ""
+    headers: tuple[tuple[str, str], ...] = ()
+    body: str = ""
+    timeout: DurationNs = 30 * SECOND
+    success_codes: tuple[int, ...] = ()
     """Status codes that mean success. Empty: 200 … 299."""
-    body_pattern: Pattern | None
+    body_pattern: Pattern | None = None
     """The response's body must contain a match."""
-    debug: bool
-    verify: bool
+    debug: bool = False
+    verify: bool = True
     """Whether the server's certificate must be valid."""
-    certificate: str
-    key: str
-    authorities: str
+    certificate: str = ""
+    key: str = ""
+    authorities: str = ""
     """This and the two fields above are paths of PEM files. The defaults are no client certificate and system CAs."""
-    authorities_pem: str
+    authorities_pem: str = ""
     """The CA certificates as text, instead of a file."""
-    bypass_proxy: bool
+    bypass_proxy: bool = False
+    signing_keys: tuple[bytes, ...] = ()
+    """The keys of stored secrets are missing until the runner has filled them in."""
+    max_calls: int = 0
+    """The call waits until fewer calls to its host are in flight. 0 means that the job sets no limit."""
     display_url: str = ""
     """The URL to show in messages if secrets were filled into `url`. It has their placeholders instead."""
 
@@ -64,26 +76,15 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
     reader = OptionReader("executor_config", config)
     reader.require("method", "write the HTTP method, such as GET or POST")
     reader.require("url", "write where to send the request")
-    parsed = HttpConfig(
-        method=reader.read("method", _parse_method, ""),
-        url=reader.read("url", _parse_url, ""),
-        headers=reader.read("headers", _parse_headers, ()),
-        body=reader.read("body", str, ""),
-        timeout=reader.read("timeout", parse_duration, 30 * SECOND),
-        success_codes=reader.read("expectCode", parse_status_codes, ()),
-        body_pattern=reader.read("expectBody", _compile_pattern, None),
-        debug=reader.read("debug", parse_boolean, False),
-        verify=not reader.read("tlsNoVerifyPeer", parse_boolean, False),
-        certificate=reader.read("tlsCertificateFile", reject_nul, ""),
-        key=reader.read("tlsCertificateKeyFile", reject_nul, ""),
-        authorities=reader.read("tlsRootCAsFile", reject_nul, ""),
-        authorities_pem=reader.read("tlsRootCAs", _parse_certificates, ""),
-        bypass_proxy=reader.read("noProxy", parse_boolean, False),
-    )
+    parsed = HttpConfig(**reader.read_given(_OPTIONS))
     if parsed.key and not parsed.certificate:
         reader.add_problem("tlsCertificateFile", "is empty, but tlsCertificateKeyFile is not: write both or none")
     if parsed.authorities and parsed.authorities_pem:
         reader.add_problem("tlsRootCAs", "is set, and so is tlsRootCAsFile: write only one of them")
+    if config.get(SIGNING_OPTION):
+        for name, value in parsed.headers:
+            if name.lower() in (TIMESTAMP_HEADER, SIGNATURE_HEADER) or (name.lower() == ID_HEADER and not value):
+                reader.add_problem("headers", f"has {name}, which {SIGNING_OPTION} needs to set: remove that header")
     reader.raise_problems()
     return parsed
 
@@ -98,6 +99,12 @@ def _parse_url(text: str) -> str:
     except ValueError:
         raise ValueError(f"{text[:80]!r} is not a URL: write http://host/path or https://host/path") from None
     return text
+
+
+def _parse_plain_keys(text: str) -> tuple[bytes, ...]:
+    """Return the keys of the secrets that are written in the job itself."""
+    plain = without_placeholders(text, " ")
+    return () if plain.isspace() and find_secret_names(text) else parse_signing_keys(plain)
 
 
 def _parse_method(text: str) -> str:
@@ -176,6 +183,26 @@ def _has_many_wide_ranges(pattern: str) -> bool:
     return sum(min(end, _LAST_LISTED_CHAR) for end in ends) > _MAX_WIDE_RANGES * _LAST_LISTED_CHAR
 
 
+_OPTIONS: Final[Mapping[str, tuple[str, Callable[[str], object]]]] = {
+    "method": ("method", _parse_method),
+    "url": ("url", _parse_url),
+    "headers": ("headers", _parse_headers),
+    "body": ("body", str),
+    "timeout": ("timeout", parse_duration),
+    "expectCode": ("success_codes", parse_status_codes),
+    "expectBody": ("body_pattern", _compile_pattern),
+    "debug": ("debug", parse_boolean),
+    "tlsNoVerifyPeer": ("verify", lambda text: not parse_boolean(text)),
+    "tlsCertificateFile": ("certificate", reject_nul),
+    "tlsCertificateKeyFile": ("key", reject_nul),
+    "tlsRootCAsFile": ("authorities", reject_nul),
+    "tlsRootCAs": ("authorities_pem", _parse_certificates),
+    "noProxy": ("bypass_proxy", parse_boolean),
+    SIGNING_OPTION: ("signing_keys", _parse_plain_keys),
+    HOST_LIMIT_OPTION: ("max_calls", partial(parse_integer, 1, MAX_CALLS_PER_HOST)),
+}
+"""Maps each option to its field in `HttpConfig`, and to the function that reads it."""
+
 HTTP_DESCRIPTION: Final = PluginDescription(
     "http",
     "Sends a request and checks the response.",
@@ -195,6 +222,16 @@ HTTP_DESCRIPTION: Final = PluginDescription(
         PluginOption("tlsRootCAs", description="The content of such a file, so that the nodes need none."),
         PluginOption(
             "noProxy", OptionType.BOOLEAN, "Connects directly, even if the agent's environment names a proxy."
+        ),
+        PluginOption(
+            SIGNING_OPTION,
+            OptionType.SECRET,
+            "Signs each call as Standard Webhooks specifies: one whsec_ secret, or several with blanks between them.",
+        ),
+        PluginOption(
+            HOST_LIMIT_OPTION,
+            OptionType.INTEGER,
+            "The call waits while its node has this many in flight to the same host, from jobs with this option.",
         ),
     ),
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from dkronpy.core.options.http import HOST_LIMIT_OPTION, SIGNING_OPTION
 from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.options.process_limits import parse_process_limits
 from dkronpy.core.options.script import runs_script
@@ -15,7 +16,18 @@ RELEASES_UP_TO_0_3: Final = frozenset({"0.1.0", "0.2.0", "0.3.0"})
 
 def find_option_after_0_3(executor: str, config: Mapping[str, str]) -> str:
     """Return the name of an option in the config that nodes up to 0.3.0 don't know, or "" if there is none."""
-    return (find_file_option(config) or parse_process_limits(config).first_option) if executor == "shell" else ""
+    if executor == "shell":
+        return find_file_option(config) or parse_process_limits(config).first_option
+    return find_callback_option(executor, config)
+
+
+def find_callback_option(executor: str, config: Mapping[str, str]) -> str:
+    """Return `signingSecret` or `maxCallsPerHost` if an `http` job uses one. Otherwise return ""."""
+    if executor != "http":
+        return ""
+    if config.get(SIGNING_OPTION):
+        return SIGNING_OPTION
+    return HOST_LIMIT_OPTION if config.get(HOST_LIMIT_OPTION) else ""
 
 
 def find_file_option(config: Mapping[str, str]) -> str:

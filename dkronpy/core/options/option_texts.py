@@ -132,6 +132,12 @@ def _convert_url(value: Any) -> Any:
     return normalize_placeholders(text) if isinstance(text, str) else text
 
 
+def _convert_signing_secrets(value: Any) -> Any:
+    """Write one secret or a list of them, each as a text or as `{secret: NAME}`, with blanks between them."""
+    items = [*map(as_placeholder, cast("list[object]", value) if isinstance(value, list) else [value])]
+    return " ".join(items) if all(isinstance(item, str) for item in items) else value
+
+
 def _convert_headers(value: Any) -> Any:
     if isinstance(value, str) and value.strip()[:1] not in ("", "[", "{"):
         value = [line.strip() for line in value.split("\n") if line.strip()]
@@ -169,6 +175,7 @@ _SPECIAL_CONVERTERS: Final[Mapping[str, _Converters]] = {
         "body": _convert_body,
         "timeout": _convert_seconds,
         "expectCode": _convert_status_codes,
+        "signingSecret": _convert_signing_secrets,
     },
     "grpc": {"headers": _convert_headers, "timeout": _convert_seconds},
 }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from typing import Any, Final, TypeAlias, TypeVar
@@ -13,6 +14,7 @@ import msgspec
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.units import SECOND, parse_bytes, parse_duration
 from dkronpy.core.values.words import split_shell_words
+from dkronpy.util.net.urls import split_url
 
 # ---- Reads the text options of executors and processors.
 
@@ -22,6 +24,7 @@ Problems: TypeAlias = Sequence[FieldProblem]
 _T = TypeVar("_T")
 GO_TRUE_WORDS: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
 _GO_FALSE_WORDS: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
+_BLANK_OR_CONTROL_PATTERN: Final = re.compile(r"[\0- \x7f]")
 
 
 class ExecutorConfigError(ValueError):
@@ -96,12 +99,18 @@ def parse_boolean(text: str) -> bool:
     raise ValueError(f"{text[:80]!r} is neither true nor false: write true or false")
 
 
+def parse_integer(lowest: int, highest: int, text: str) -> int:
+    if not re.fullmatch(r"[+-]?[0-9]{1,9}", text.strip()) or not lowest <= int(text) <= highest:
+        raise ValueError(f"{text[:80]!r} is not a whole number from {lowest} to {highest}: write one such as 10")
+    return int(text)
+
+
 def validate_http_url(text: str) -> str:
     fix = "write http://host/path or https://host/path"
-    if any(char <= " " or char == "\x7f" for char in text):
+    if _BLANK_OR_CONTROL_PATTERN.search(text):
         raise ValueError(f"{text[:80]!r} contains white space or control characters: {fix}")
     try:
-        parts = urlsplit(text)
+        parts = urlsplit(split_url(text)[0])  # `urlsplit` has a cache, and many URLs have the same server.
         _ = parts.port  # Reading the port validates it.
     except ValueError as error:
         raise ValueError(f"{text[:80]!r} is not a URL ({error}): {fix}") from None

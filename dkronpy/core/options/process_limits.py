@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from dkronpy.core.options.options import FieldProblem, OptionReader
+from dkronpy.core.options.options import FieldProblem, OptionReader, parse_integer
 from dkronpy.core.values.environment import parse_environment
 
 UNLIMITED: Final = 2**63 - 1
@@ -71,12 +71,6 @@ def find_limit_mistakes(executor: str, config: Mapping[str, str]) -> tuple[Field
     return parse_process_limits(config).mistakes if executor == "shell" else ()
 
 
-def _parse_integer(lowest: int, highest: int, text: str) -> int:
-    if not re.fullmatch(r"[+-]?[0-9]{1,9}", text.strip()) or not lowest <= int(text) <= highest:
-        raise ValueError(f"{text[:80]!r} is not a whole number from {lowest} to {highest}: write one such as 10")
-    return int(text)
-
-
 def _parse_cpus(text: str) -> float:
     cpus = float(text) if re.fullmatch(r"[0-9]{0,9}\.?[0-9]{1,20}", text.strip()) else None
     if cpus is None or (cpus and not _MIN_CPUS <= cpus <= _MAX_CPUS):
@@ -104,9 +98,9 @@ def _parse_ulimit(name: str, text: str) -> Ulimit:
 
 
 LIMIT_OPTIONS: Final = {
-    "nice": partial(_parse_integer, -20, 19),
+    "nice": partial(parse_integer, -20, 19),
     "ulimits": _parse_ulimits,
     "cpu_limit": _parse_cpus,
-    "max_processes": partial(_parse_integer, 0, _MAX_PROCESSES),
+    "max_processes": partial(parse_integer, 0, _MAX_PROCESSES),
 }
 """The functions that read the options, by name."""

@@ -14,7 +14,7 @@ from dkronpy.core.values.scalars import as_text, describe_type
 
 _PLACEHOLDER_PATTERN: Final = re.compile(r"\{\{\s*secret:\s*([^\s{}\"]+)\s*\}\}")
 
-OPTIONS_WITH_SECRETS: Final = {"shell": ("env",), "http": ("url", "headers", "body"), "external": ()}
+OPTIONS_WITH_SECRETS: Final = {"shell": ("env",), "http": ("url", "headers", "body", "signingSecret"), "external": ()}
 """The options that may contain placeholders, by executor. For any other executor, all options may."""
 
 

@@ -25,6 +25,12 @@ PROXY_ERRORS: Final = (InvalidProxyError, aiohttp.ClientProxyConnectionError, ai
 
 async def proxy_middleware(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
     """Route a request through its proxy. aiohttp also calls this for each redirect. Raises InvalidProxyError."""
+    route_through_proxy(request)
+    return await send(request)
+
+
+def route_through_proxy(request: aiohttp.ClientRequest) -> None:
+    """Give the request its proxy, if it needs one. Raises InvalidProxyError."""
     if (proxy := proxy_for(request.url, os.environ)) is not None:
         tunnel_headers: dict[str, str] = {}
         if proxy.user:
@@ -32,7 +38,6 @@ async def proxy_middleware(request: aiohttp.ClientRequest, send: aiohttp.ClientH
             # With TLS, the login belongs in the CONNECT request. In the request itself, the target server would get it.
             (tunnel_headers if request.is_ssl() else request.headers).setdefault("Proxy-Authorization", login)
         request.update_proxy(proxy.origin(), None, tunnel_headers)
-    return await send(request)
 
 
 def explain_proxy_error(error: BaseException) -> str:

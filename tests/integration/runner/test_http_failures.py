@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import parse_http
 from dkronpy.runner.http import HttpJobClient, HttpOutcome
@@ -19,6 +20,7 @@ from tests.support.certificates import equip, make_certificates
 from tests.support.outside.raw_server import OK, Then, raw_server, reset, stall
 from tests.support.processes import free_port
 
+DISPATCH = Dispatch("job", 1, 1, "node", "http", {})
 HEAD = b"HTTP/1.1 200 OK\r\n"
 CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
 
@@ -26,7 +28,7 @@ CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
 async def get(url: str, **config: str) -> HttpOutcome:
     client = HttpJobClient()
     try:
-        return await client.run(parse_http({"method": "GET", "url": url, **config}), lambda _: None)
+        return await client.run(DISPATCH, parse_http({"method": "GET", "url": url, **config}), lambda _: None)
     finally:
         await client.close()
 
@@ -84,7 +86,7 @@ async def test_a_chunk_that_breaks_later():
     client = HttpJobClient()
     async with raw_server(CHUNKED + b"3\r\nabc\r\n", break_off) as server:
         config = parse_http({"method": "GET", "url": f"http://{server.address}/", "timeout": "10s"})
-        outcome = await client.run(config, lambda _: begun.set())
+        outcome = await client.run(DISPATCH, config, lambda _: begun.set())
         await client.close()
     assert outcome.error.endswith("chunk size")
 
@@ -194,7 +196,7 @@ async def test_a_response_is_written_whole_in_small_pieces() -> None:
     client = HttpJobClient()
     async with raw_server(HEAD + b"Content-Length: %d\r\n\r\n%b" % (len(body), body), None) as server:
         outcome = await client.run(
-            parse_http({"method": "GET", "url": f"http://{server.address}/"}), pieces.append, 1000
+            DISPATCH, parse_http({"method": "GET", "url": f"http://{server.address}/"}), pieces.append, 1000
         )
         await client.close()
     assert (outcome.state, b"".join(pieces), max(map(len, pieces))) == (ExecutionState.SUCCESS, body, 1000)

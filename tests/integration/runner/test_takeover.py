@@ -135,7 +135,7 @@ async def test_orders_that_an_earlier_runner_has_not_read_yet(agent: Agent):
 
 @pytest.mark.own_interpreter
 async def test_nothing_is_imported_once_a_runner_serves(spool: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    """An upgrade replaces the runner's files."""
+    """An upgrade replaces the runner's files. Only the libraries for `http` jobs are imported by the first one."""
     seen = tmp_path / "imported"
     (tmp_path / "sitecustomize.py").write_text(
         "import sys\n"
@@ -146,7 +146,7 @@ async def test_nothing_is_imported_once_a_runner_serves(spool: Path, tmp_path: P
     agent = Agent(spool)
     await agent.connect()
     before = seen.read_text()
-    assert "aiohttp" in before
+    assert "aiohttp" not in before, "a runner that runs no http job should stay small"
     assert "pydantic" not in before, "a runner reads no settings, and should stay small"
     data = "echo 'a: [1, 2]' > $RUN_DIR/return_data.yaml"
     ends = [
@@ -154,12 +154,16 @@ async def test_nothing_is_imported_once_a_runner_serves(spool: Path, tmp_path: P
         await agent.run(data, run_dir="true"),
         await agent.run(executor="shell", command="no-such-command"),
         await agent.run("sleep 100", timeout="100ms", mem_limit="1GB"),
-        await agent.run(executor="http", method="GET", url="https://localhost:1/", timeout="2s"),
-        await agent.run(executor="http", method="GET", url="http://127.0.0.1:1/", expectBody="(a+)+$"),
     ]
     assert ends[1].data == '{"a":[1,2]}'
     await agent.runner.ack([ended.key for ended in ends if isinstance(ended, ExecutionEnded)])
     assert seen.read_text().removeprefix(before) == ""
+    await agent.run(executor="http", method="GET", url="https://localhost:1/", timeout="2s")
+    with_http = seen.read_text()
+    assert "aiohttp" in with_http
+    assert "dkronpy" not in with_http.removeprefix(before)
+    await agent.run(executor="http", method="GET", url="http://127.0.0.1:1/", expectBody="(a+)+$")
+    assert seen.read_text() == with_http
     await agent.clean_up()
 
 

@@ -15,14 +15,13 @@ from dkronpy.api.auth.oidc import provider
 from dkronpy.api.auth.origin import ApiTls
 from dkronpy.cluster.discovery.rest import fetch
 from dkronpy.core.model.runs.execution import ExecutionState
-from dkronpy.core.options.http import parse_http
 from dkronpy.executors import Context
 from dkronpy.executors.docker.engine import EngineClient
 from dkronpy.executors.docker.options import find_address
 from dkronpy.executors.found import find, read
 from dkronpy.features.alerts.messages.http import send_request
-from dkronpy.runner.http import HttpJobClient
 from dkronpy.util.tls.outgoing import TlsFiles, client_context, https_context, reloading_context
+from tests.integration.runner import test_http_failures
 from tests.support.certificates import Authority
 from tests.support.executors.brokers import Nats
 from tests.support.features.notifying import World, failed, notification
@@ -94,9 +93,7 @@ async def test_an_authority_that_is_not_trusted_is_still_refused(url, folder):
 @pytest.mark.parametrize("named", [False, True])
 async def test_http_jobs(url, folder, named):
     config = {"method": "GET", "url": url} | ({"tlsRootCAsFile": str(folder / "ca.pem")} if named else {})
-    client = HttpJobClient()
-    outcome = await client.run(parse_http(config), lambda _: None)
-    await client.close()
+    outcome = await test_http_failures.get(**config)
     assert (outcome.state, outcome.error) == (ExecutionState.SUCCESS, "")
 
 

@@ -13,7 +13,7 @@ import msgspec
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.runs.execution import ExecutionState, Usage
-from dkronpy.core.options.later_options import find_newer_option, find_option_after_0_3
+from dkronpy.core.options.later_options import find_callback_option, find_newer_option, find_option_after_0_3
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.options.process_limits import parse_process_limits
 from dkronpy.core.values.environment import find_secret_names, options_with_secrets
@@ -210,6 +210,8 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """Whether the node knows the options `script` and `env_file`. Up to 0.3.0 it doesn't."""
     knows_process_limits: bool = False
     """Whether the node knows the options in `core/options/process_limits.py`. Up to 0.3.0 it doesn't."""
+    knows_callback_options: bool = False
+    """Whether the node knows the options `signingSecret` and `maxCallsPerHost`. Up to 0.3.0 it doesn't."""
 
     def find_unknown_option(self, dispatch: Dispatch) -> str:
         """Return an option of the dispatch that the node would ignore, or ""."""
@@ -217,6 +219,8 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
             return option
         if not self.knows_scripts:
             return find_option_after_0_3(dispatch.executor, dispatch.config)
+        if not self.knows_callback_options and (option := find_callback_option(dispatch.executor, dispatch.config)):
+            return option
         is_known = self.knows_process_limits or dispatch.executor != "shell"
         return "" if is_known else parse_process_limits(dispatch.config).first_option
 

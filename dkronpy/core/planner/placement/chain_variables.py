@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun
 from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE
+from dkronpy.core.options.http import HTTP_DESCRIPTION
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 
 MAX_VARIABLES_BYTES: Final = 64_000
@@ -38,6 +39,8 @@ def without_private_data(execution: Execution, job: Job) -> Execution:
 def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:
     """Return the variables. Each value of a parent has a name with and one without the parent's. A name that would have
     different values, because of several parents, nodes or similar keys, is left out: any choice might be wrong."""
+    if executor == HTTP_DESCRIPTION.name:  # It has no process.
+        return {}
     env = {CHAIN_TIME_VARIABLE: format_epoch_seconds(execution.chain_time)}
     if execution.origin is None:
         return env

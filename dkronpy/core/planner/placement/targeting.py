@@ -14,7 +14,9 @@ from dkronpy.core.model.nodes.member import Member, MemberStatus, has_zero_count
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Trigger
 from dkronpy.core.model.runs.variables import PREVIOUS_RUN_VARIABLES
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.options.http import HTTP_DESCRIPTION
 from dkronpy.core.options.later_options import find_option_after_0_3
+from dkronpy.core.options.webhooks import JOB_CREATED_VARIABLE
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 
 # ---- Picks the nodes for a run: those that have the job's tags, can run its executor, and whose limits allow it.
@@ -158,6 +160,8 @@ JOB_GROUP_KEY = "job_group"
 
 def build_automatic_env(job: Job, execution: Execution, state: JobState | None, epoch: int) -> dict[str, str]:
     """Return the variables for an execution. `epoch` is the term of the leader that dispatches it."""
+    if job.executor == HTTP_DESCRIPTION.name:  # It has no process.
+        return {JOB_CREATED_VARIABLE: str(job.created)}
     run = execution.id
     scheduled_time = execution.scheduled_time
     env = {

@@ -205,6 +205,35 @@ async def test_packages_declare_secrets_too(node: ApiNode, api: TestClient, monk
     assert (kept.executor_config, kept.processors) == (options, {"push": options})
 
 
+async def test_a_signing_secret_is_hidden_too(node: ApiNode, api: TestClient) -> None:
+    for secret in ("whsec_" + "hunter22" * 4, "whsec_" + "hunter33" * 4):
+        config = {"method": "POST", "url": "https://a/", "signingSecret": secret}
+        made = await ask(api, "PUT", "/v1/jobs/job1", job(executor="http", executor_config=config))
+        assert [warning["field"] for warning in made["warnings"]] == ["executor_config.signingSecret"]
+    read = await ask(api, "GET", "/v1/jobs/job1")
+    assert read["executor_config"]["signingSecret"] == HIDDEN
+    await ask(api, "PUT", "/v1/jobs/job1", {**read, "owner": "a"})
+    assert stored(node, "signingSecret") == secret
+    for path in ("jobs", "jobs/job1/changes", "activity?job_values=true"):
+        assert await ask(api, "GET", f"/v1/{path}")
+    assert await ask(api, "GET", "/v1/search?search=hunter33") == []
+
+
+async def test_a_team_can_only_sign_with_its_own_secrets(signed_in: SignedIn) -> None:
+    await signed_in.role("a", level="editor", jobs=["a-*"])
+    ann = await signed_in.token("ann", "a")
+    for name in ("a-1", "b-1"):
+        assert (await signed_in.admin.put(f"/v1/secrets/{name}", json={"value": "hunter2"})).status == 201
+
+    def signed(*names: str) -> dict[str, Any]:
+        config = {"method": "POST", "url": "https://a/", "signingSecret": [{"secret": name} for name in names]}
+        return job("a-1", executor="http", executor_config=config)
+
+    refused = await ann.post("/v1/jobs", json=signed("a-1", "b-1"))
+    assert "no secret 'b-1'" in await problem(refused, 400, "executor_config.signingSecret")
+    assert (await ann.post("/v1/jobs", json=signed("a-1"))).status == 201
+
+
 # ---- Secrets in URLs, and secrets that are made for a job
 
 

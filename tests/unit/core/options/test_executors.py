@@ -134,6 +134,8 @@ def test_defaults_of_http():
         authorities="",
         authorities_pem="",
         bypass_proxy=False,
+        signing_keys=(),
+        max_calls=0,
     )
 
 

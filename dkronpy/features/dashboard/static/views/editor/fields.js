@@ -46,6 +46,8 @@ export const SECTIONS = [
       { path: 'executor_config.body', label: 'Body', kind: 'lines', when: http },
       { path: 'executor_config.expectCode', label: 'Expected codes', kind: 'text', when: http, help: 'Such as 200,201. Default: any 2xx.' },
       { path: 'executor_config.expectBody', label: 'Expected body', kind: 'text', mono: true, when: http, help: 'A regular expression.' },
+      { path: 'executor_config.signingSecret', label: 'Signing secret', kind: 'text', mono: true, wide: true, when: http, help: 'Signs each call as Standard Webhooks specifies: {{secret: NAME}} or whsec_…, or several with blanks between them. {{secret: (hidden)}} keeps the stored value.' },
+      { path: 'executor_config.maxCallsPerHost', label: 'Calls per host', kind: 'text', when: http, help: 'The most calls that each node has in flight to this host. Further ones wait.' },
       { path: 'executor_config.timeout', label: 'Timeout', kind: 'text', help: 'Such as 10m.' },
     ],
   },

@@ -42,6 +42,8 @@ const WORDS = {
   'executor_config.body': () => 'body',
   'executor_config.expectCode': (codes) => `expects ${codes}`,
   'executor_config.expectBody': () => 'expects a text',
+  'executor_config.signingSecret': () => 'signed',
+  'executor_config.maxCallsPerHost': (number) => `at most ${number} at a time per host`,
   'executor_config.timeout': (length) => `ends after ${length}`,
   parameters: (list) => names(list.map((one) => one?.name)),
   tags: targetWords,

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import re
 import socket
 import ssl
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Final
+from typing import Final, NamedTuple
 
 import aiohttp
 from aiohttp import http_exceptions
@@ -19,7 +18,6 @@ from dkronpy.util.net.proxies import explain_proxy_error
 from dkronpy.util.net.requests import MAX_HEADER_BYTES
 from dkronpy.util.tls.outgoing import explain_connection_error
 
-_CONTROL_CHARACTER_PATTERN: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _sockets: Final = ContextVar[list[socket.socket]]("sockets")
 """The sockets that the current task's request has opened."""
 
@@ -31,9 +29,12 @@ def create_tracked_socket(address: aiohttp.AddrInfoType) -> socket.socket:
     return sock
 
 
-class _ConnectionDroppedError(aiohttp.ClientError):
-    """A new connection closed without a response. This error replaces aiohttp's own, on which aiohttp would send the
-    request again, and so run the job twice."""
+class HttpResponse(NamedTuple):
+    """A response whose headers have arrived."""
+
+    status: int
+    headers: Mapping[str, str]
+    body: aiohttp.StreamReader
 
 
 class RequestProgress:
@@ -41,27 +42,19 @@ class RequestProgress:
 
     def __init__(self) -> None:
         self._request: aiohttp.ClientRequest | None = None
-        self._response: aiohttp.ClientResponse | None = None
         self._new_sockets: list[socket.socket] = []
-        self.headers_sent = False
+        self.is_connected = False
+        """Whether the request has a connection, with any TLS, and so has been sent."""
+        self.response: HttpResponse | None = None
 
-    async def track(self, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
-        """Send a request, and record its progress. This must be the last aiohttp middleware."""
+    def begin(self, request: aiohttp.ClientRequest, *, is_connected: bool) -> None:
+        """Note that the current task is about to send a request."""
         self._request = request
-        self._response = None
-        self.headers_sent = False
-        self._new_sockets = list[socket.socket]()
-        _sockets.set(self._new_sockets)
-        for name, value in request.headers.items():
-            if _CONTROL_CHARACTER_PATTERN.search(value):
-                raise ValueError(f"the header {name} has a control character, such as a line break: remove it")
-        try:
-            self._response = await send(request)
-        except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
-            if self._new_sockets and self.headers_sent:  # a pooled connection may have closed before the request
-                raise _ConnectionDroppedError from error
-            raise
-        return self._response
+        self.is_connected = is_connected
+        self.response = None
+        if not is_connected:
+            self._new_sockets = []
+            _sockets.set(self._new_sockets)
 
     # ---- Names of the server and the proxy, for messages.
 
@@ -79,7 +72,7 @@ class RequestProgress:
 
     def name_responder(self, server: str) -> str:
         """Name the sender of the response. Without TLS, a proxy's own response looks like one from `server`."""
-        if self._proxy is None or (self.headers_sent and self._request is not None and self._request.is_ssl()):
+        if self._proxy is None or (self.is_connected and self._request is not None and self._request.is_ssl()):
             return server
         return f"{server} or the proxy {_format_endpoint(self._proxy)}"
 
@@ -88,11 +81,11 @@ class RequestProgress:
     def describe_stall(self) -> tuple[str, str]:
         """Return (what the request is waiting for, the connect error). The connect error is worded as by
         `describe_connect_error`, and is empty if a connection was made."""
-        if self._response is not None:
-            return f"{self._peer} answered {self._response.status}, and sent {self._format_received()} of the body", ""
+        if self.response is not None:
+            return f"{self._peer} answered {self.response.status}, and sent {self._format_received()} of the body", ""
         if self._request is None:
             return "the drive with the files for TLS did not answer", ""
-        if self.headers_sent:
+        if self.is_connected:
             return f"{self._peer} took the request, but did not answer", ""
         if any(map(_is_connected, self._new_sockets)):
             if self._proxy is not None:
@@ -106,18 +99,16 @@ class RequestProgress:
         return f"{prefix}{_format_endpoint(first_hop)} did not take the connection", connect_error
 
     def _format_received(self) -> str:
-        assert self._response is not None
-        size = self._response.content.total_bytes
-        expected = self._response.content_length
-        is_comparable = expected is not None and "Content-Encoding" not in self._response.headers
+        assert self.response is not None
+        size = self.response.body.total_bytes
+        expected = self.response.headers.get("Content-Length")
+        is_comparable = expected is not None and "Content-Encoding" not in self.response.headers
         return f"{size} of {expected} bytes" if is_comparable else f"{size} bytes"
 
     # ---- a request that fails
 
     def describe_failure(self, error: BaseException) -> str:
         """Explain a failed request with the most specific description that fits the error."""
-        if isinstance(error, _ConnectionDroppedError):
-            error = error.__cause__ or error
         return (
             explain_proxy_error(error)
             or describe_connect_error(error)
@@ -127,9 +118,10 @@ class RequestProgress:
             or _describe_invalid_request(error)
         )
 
+    def describe_redirect_loop(self, redirects: int) -> str:
+        return f"gave up after {redirects} redirects, the last one by {self._peer}: they may form a loop"
+
     def _describe_redirect_error(self, error: BaseException) -> str:
-        if isinstance(error, aiohttp.TooManyRedirects):
-            return f"gave up after {len(error.history)} redirects, the last one by {self._peer}: they may form a loop"
         if isinstance(error, aiohttp.RedirectClientError):
             return f"{self._peer} redirects to {str(error.args[0])!r}, which is not a URL of HTTP"
         return ""
@@ -142,7 +134,7 @@ class RequestProgress:
                 return ""
             case http_exceptions.ContentEncodingError():
                 return f"the body from {self._peer} can't be decompressed as its Content-Encoding says"
-            case http_exceptions.ContentLengthError() | http_exceptions.TransferEncodingError() if self._response:
+            case http_exceptions.ContentLengthError() | http_exceptions.TransferEncodingError() if self.response:
                 return f"the body from {self._peer} breaks off after {self._format_received()}"
             case http_exceptions.LineTooLong():
                 return f"the answer of {self._peer} has a header of more than {MAX_HEADER_BYTES} bytes"
@@ -165,9 +157,9 @@ class RequestProgress:
         if not isinstance(error, OSError | aiohttp.ClientConnectionError) or self._request is None:
             return ""
         why = explain_connection_error(error) if isinstance(error, OSError) else "it closed the connection"
-        if not self.headers_sent and self._request.is_ssl():
+        if not self.is_connected and self._request.is_ssl():
             return f"no TLS with {self._peer}: {why}"
-        if self._response is not None:
+        if self.response is not None:
             return f"the body from {self._peer} breaks off after {self._format_received()}: {why}"
         return f"the connection to {self._peer} broke before an answer: {why}{self._certificate_hint()}"
 
@@ -186,13 +178,9 @@ def describe_connect_error(error: BaseException) -> str:
 
 
 def _describe_invalid_request(error: BaseException) -> str:
-    """Explain why the request can't be sent. aiohttp lacks exception types for most cases, so its texts are matched."""
+    """Explain why the request can't be sent."""
     if isinstance(error, UnicodeError | aiohttp.InvalidURL):
         return "the host is not a valid name or address: correct the URL"
-    if "Cannot combine AUTHORIZATION" in str(error):
-        return "the URL has a login, and there is a header Authorization: remove one"
-    if "Invalid Content-Length" in str(error):
-        return "the header Content-Length is not a number: remove it"
     return str(error) or type(error).__name__
 
 

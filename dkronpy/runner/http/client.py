@@ -1,0 +1,86 @@
+"""Takes the calls of `http` jobs, and sends each when it is its turn. This module must not import aiohttp."""
+
+from __future__ import annotations
+
+import resource
+from collections import defaultdict
+from collections.abc import Callable
+from functools import lru_cache
+from typing import TYPE_CHECKING, Final
+from urllib.parse import urlsplit
+
+from dkronpy.core.model.nodes.messages import Dispatch
+from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.options.http import MAX_CALLS_PER_HOST, HttpConfig
+from dkronpy.core.options.webhooks import JOB_CREATED_VARIABLE, build_webhook_id
+from dkronpy.runner.http.host_queue import HostQueue
+from dkronpy.runner.http.outcome import HttpOutcome
+from dkronpy.runner.spool import format_note
+from dkronpy.runner.system.deferred_modules import DeferredModules
+from dkronpy.util.net.urls import split_url
+from dkronpy.util.threads import DaemonThreadPool
+
+if TYPE_CHECKING:
+    from dkronpy.runner.http.sender import HttpSender
+
+_SENDER_MODULES: Final = (
+    *(f"dkronpy.util.{name}" for name in ("files.text", "tls", "tls.outgoing", "net.hosts", "net.requests")),
+    "dkronpy.util.net.proxies",
+    "dkronpy.runner.system.pattern_search",
+    *(f"dkronpy.runner.http.{name}" for name in ("progress", "request", "connections", "sender")),
+)
+_IMPORT_THREAD: Final = DaemonThreadPool("the files of aiohttp")
+
+
+class HttpJobClient:
+    """Runs the calls of one runner."""
+
+    def __init__(self) -> None:
+        self._sender_modules = DeferredModules(_SENDER_MODULES)
+        self._sender: HttpSender | None = None
+        # Neither one host nor the idle connections may take all descriptors.
+        self._max_descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
+        self._queues = defaultdict[tuple[str, int, bool], HostQueue](HostQueue)
+        """By host, port, and whether the jobs have `maxCallsPerHost`, so that such a job holds up none without it."""
+
+    async def run(
+        self, dispatch: Dispatch, config: HttpConfig, write: Callable[[bytes], None], piece_bytes: int = 1 << 16
+    ) -> HttpOutcome:
+        """Send the request, and pass the body of the response to `write`, in pieces of at most `piece_bytes`."""
+        try:
+            sender = self._sender or await self._load_sender()
+        except (ImportError, OSError) as error:
+            return HttpOutcome(ExecutionState.FAILED, f"the runner can't import aiohttp ({error}): restart the agent")
+        webhook_id = build_webhook_id(dispatch.job, dispatch.env.get(JOB_CREATED_VARIABLE, ""), dispatch.group)
+        key = (*_find_host(split_url(config.url)[0]), config.max_calls > 0)
+        queue = self._queues[key]
+        limit = min(config.max_calls or MAX_CALLS_PER_HOST, self._max_descriptors)
+        if len(queue) >= limit:
+            write(format_note(f"waiting behind {len(queue)} calls to the same host, which takes {limit} at a time"))
+        try:
+            await queue.enter(limit)
+            try:
+                return await sender.call(config, webhook_id, write, piece_bytes)
+            finally:
+                queue.leave()
+        finally:
+            if not queue and self._queues.get(key) is queue:
+                del self._queues[key]
+
+    async def close(self) -> None:
+        if self._sender is not None:
+            await self._sender.close()
+
+    async def _load_sender(self) -> HttpSender:
+        await _IMPORT_THREAD.run_shared(self._sender_modules.load)
+        from dkronpy.runner.http.sender import HttpSender
+
+        self._sender = self._sender or HttpSender(self._max_descriptors)
+        return self._sender
+
+
+@lru_cache(maxsize=1000)
+def _find_host(server: str) -> tuple[str, int]:
+    """Return the host and the port, however a valid URL spells them."""
+    parts = urlsplit(server)
+    return (parts.hostname or "").rstrip("."), parts.port or (443 if parts.scheme == "https" else 80)

@@ -1,0 +1,197 @@
+"""Sends the request of an `http` job, follows redirects, and checks the response."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import re
+import ssl
+from collections.abc import Callable
+from functools import lru_cache
+from typing import Final
+
+import aiohttp
+from aiohttp.client import IDEMPOTENT_METHODS
+from aiohttp.http import HttpProcessingError
+
+from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.values.units import format_duration
+from dkronpy.runner.http.connections import ConnectionPool, HttpConnection
+from dkronpy.runner.http.outcome import HttpOutcome
+from dkronpy.runner.http.progress import HttpResponse, RequestProgress, describe_connect_error
+from dkronpy.runner.http.request import RequestParts, RequestTemplate, follow_redirect
+from dkronpy.runner.system.pattern_search import MAX_SEARCH_SECONDS, PatternSearcher
+from dkronpy.util.files.text import file_version
+from dkronpy.util.net.urls import split_url
+from dkronpy.util.threads import DaemonThreadPool
+from dkronpy.util.tls.outgoing import TlsFiles, client_context
+
+log = logging.getLogger(__name__)
+
+_MAX_SEARCHED_BYTES: Final = 4 << 20  # The job's option `expectBody` only sees this much of the body.
+_MAX_URL_CHARS: Final = 120
+_MAX_REQUESTS: Final = 10
+_MAX_TEMPLATES: Final = 256  # Each holds a body.
+_REDIRECT_CODES: Final = frozenset({301, 302, 303, 307, 308})
+_TLS_FILE_THREADS: Final = DaemonThreadPool("the files for TLS", 100)
+
+
+class HttpSender:
+    """Sends requests over one pool of connections. Its idle ones take at most `max_descriptors`."""
+
+    def __init__(self, max_descriptors: int) -> None:
+        self._pool = ConnectionPool(max_descriptors)
+        self._get_template = lru_cache(_MAX_TEMPLATES)(RequestTemplate)
+        self._searcher = PatternSearcher()
+
+    async def call(
+        self, config: HttpConfig, webhook_id: str, write: Callable[[bytes], None], piece_bytes: int
+    ) -> HttpOutcome:
+        """Make the call, and pass the body of the response to `write`, in pieces of at most `piece_bytes`."""
+        progress = RequestProgress()
+        timeout = asyncio.timeout(None)
+        stall: list[str] = []
+
+        def time_out() -> None:
+            stall.extend(progress.describe_stall())  # This comes first, because the timeout closes the connection.
+            timeout.reschedule(0)
+
+        timer = asyncio.get_running_loop().call_later(config.timeout / 1e9 or math.inf, time_out)
+        try:
+            async with timeout:
+                status, body = await self._exchange(config, webhook_id, progress, write, piece_bytes)
+        except (aiohttp.ClientError, HttpProcessingError, OSError, ValueError) as error:
+            if timeout.expired():
+                phase, connect_error = stall
+                text = f"no complete response within {format_duration(config.timeout)}: {phase}"
+                return HttpOutcome(ExecutionState.TIMED_OUT, text, text, connect_error)
+            url = _shorten_url(config.display_url or config.url)
+            text = f"{config.method} {url}: {progress.describe_failure(error)}"
+            return HttpOutcome(ExecutionState.FAILED, text, text, describe_connect_error(error))
+        finally:
+            timer.cancel()
+        problem = await self._check_response(config, progress.name_responder("the server"), status, body)
+        return HttpOutcome(ExecutionState.FAILED if problem else ExecutionState.SUCCESS, problem)
+
+    async def close(self) -> None:
+        await self._pool.close()
+
+    async def _exchange(
+        self,
+        config: HttpConfig,
+        webhook_id: str,
+        progress: RequestProgress,
+        write: Callable[[bytes], None],
+        piece_bytes: int,
+    ) -> tuple[int, bytearray]:
+        """Return the status, and as much of the body as `expectBody` needs."""
+        server, target = split_url(config.url)
+        tls = await _get_tls_context(config)
+        parts = RequestParts(config.method, server, config.headers, config.body, tls, config.bypass_proxy)
+        signing_keys = config.signing_keys
+        for _ in range(_MAX_REQUESTS):
+            template = self._get_template(parts)
+            request = template.encode(target, webhook_id, signing_keys)
+            connection, response = await self._send(template, request, progress)
+            progress.response = response
+            try:
+                headers = response.headers
+                location = response.status in _REDIRECT_CODES and (headers.get("Location") or headers.get("URI"))
+                if not location:
+                    return response.status, await _read_body(config, response, write, piece_bytes)
+            except BaseException:
+                connection.force_close()
+                raise
+            finally:
+                self._pool.put(template.connection_key, connection)
+            parts, target, is_same_origin = follow_redirect(parts, target, response.status, location)
+            signing_keys = signing_keys if is_same_origin else ()
+        raise ValueError(progress.describe_redirect_loop(_MAX_REQUESTS))
+
+    async def _send(
+        self, template: RequestTemplate, request: bytes, progress: RequestProgress
+    ) -> tuple[HttpConnection, HttpResponse]:
+        """Send a request, and return once the headers of its response have arrived.
+
+        A server may close an idle connection just as the request is sent. The request is then sent over a new one, but
+        only if the server can't have received it, or if its method promises that a repetition does no harm."""
+        route = template.route
+        if (idle := self._pool.take(template.connection_key)) is not None:
+            progress.begin(route, is_connected=True)
+            try:
+                return idle, await idle.send(route.method, request)
+            except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError):
+                if not (idle.closed_before_request or route.method in IDEMPOTENT_METHODS):
+                    raise
+        progress.begin(route, is_connected=False)
+        connection = await self._pool.connector.open(route)
+        progress.is_connected = True
+        return connection, await connection.send(route.method, request)
+
+    async def _check_response(self, config: HttpConfig, sender: str, status: int, body: bytearray) -> str:
+        """Explain why the response isn't the expected one. Returns an empty string if it is."""
+        if not (status in config.success_codes if config.success_codes else 200 <= status <= 299):
+            expected = ", ".join(map(str, config.success_codes)) or "2xx"
+            return f"{sender} answered {status}, expected {expected}"
+        if config.body_pattern is None:
+            return ""
+        try:
+            matches = await self._searcher.search(config.body_pattern, bytes(body))
+        except OSError as error:
+            return f"the search for expectBody has failed: {error}"
+        if matches is None:
+            return f"expectBody took longer than {MAX_SEARCH_SECONDS} s to match: use a simpler pattern"
+        return "" if matches else f"the body does not match {config.body_pattern.pattern!r}"
+
+
+async def _read_body(
+    config: HttpConfig, response: HttpResponse, write: Callable[[bytes], None], piece_bytes: int
+) -> bytearray:
+    """Pass the body to `write`, and return as much of it as `expectBody` needs."""
+    if config.debug:
+        url = config.display_url or config.url
+        log.info("%s %s answered %d: %s", config.method, url, response.status, dict(response.headers))
+    body = bytearray()
+    while not response.body.at_eof() and (chunk := await response.body.read(piece_bytes)):
+        write(chunk)
+        if config.body_pattern is not None and len(body) < _MAX_SEARCHED_BYTES:
+            body += chunk
+        if len(chunk) == piece_bytes:
+            await asyncio.sleep(0)  # Reading buffered bytes gives no other task a turn.
+    return body
+
+
+def _shorten_url(url: str) -> str:
+    """Return the URL without its login, and short enough to leave room for the reason in an error."""
+    shown = re.sub(r"//[^/?#]*@", "//", url, count=1)
+    return shown if len(shown) <= _MAX_URL_CHARS else f"{shown[:_MAX_URL_CHARS]}…"
+
+
+async def _get_tls_context(config: HttpConfig) -> ssl.SSLContext | None:
+    """Return the TLS context with the job's authorities and client certificate, or None if the job needs no context of
+    its own. Raises if a file is unusable."""
+    paths = (config.certificate, config.key, config.authorities)
+    if not any(paths):
+        is_default = config.verify and not config.authorities_pem
+        return None if is_default else _current_tls_context(config.verify, config.authorities_pem, paths)
+    # The files may be on a network drive that hangs, so they are read in a thread.
+    return await _TLS_FILE_THREADS.run_shared(_current_tls_context, config.verify, config.authorities_pem, paths)
+
+
+def _current_tls_context(verify: bool, pem: str, paths: tuple[str, str, str]) -> ssl.SSLContext:
+    # The versions are part of the cache key, so that a renewed certificate is loaded.
+    versions = tuple(file_version(path) if path else None for path in paths)
+    return _cached_tls_context(verify, pem, paths, versions)
+
+
+@lru_cache(maxsize=64)
+def _cached_tls_context(verify: bool, pem: str, paths: tuple[str, str, str], _versions: object) -> ssl.SSLContext:
+    """Return the same context for the same files, because connections are pooled by context."""
+    certificate, key, authorities = paths
+    context = client_context("the server", TlsFiles(authorities or None, certificate or None, key or None), pem)
+    if not verify:
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    return context
