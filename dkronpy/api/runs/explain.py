@@ -319,7 +319,7 @@ class _FireExplainer(ContextUser):
         leader = self._cluster.leader()
         if leader:
             words = f"it is due, but {leader}, which leads the cluster, has not started it yet"
-            return VerdictText(FireVerdict.UNDECIDED, words)
+            return VerdictText(FireVerdict.UNDECIDED, words, "If the cluster is behind, dkron status says why.")
         words = "it is due, but has not started, because no server leads the cluster"
         more = f"Once one does, it may still start up to {format_duration(job.catchup.window)} late."
         return VerdictText(FireVerdict.UNDECIDED, words, more)

@@ -130,11 +130,16 @@ def is_decided(cursor: Cursor, state: JobState, job: Job, fire: TimeNs) -> bool:
     return state.adopted >= job.since and fire <= cursor.decided_until(job.name) and not in_sweep
 
 
-def find_undecided_ranges(name: str, cursor: Cursor, state: JobState, unadopted: Sequence[Edit]) -> list[TimeRange]:
-    """Return the ranges (after, until] of the job's undecided fires, up to the cursor or to its newest edit."""
+def sweep_ranges(name: str, cursor: Cursor, state: JobState) -> list[TimeRange]:
+    """Return the ranges (after, until] of the job's fires that the cursor's sweeps have not decided yet."""
     # At the start of a sweep, the jobs up to `sweep.job` were decided and the others were not.
     sweeps = ((sweep.start if name <= sweep.job else sweep.start - 1, sweep.to) for sweep in cursor.sweeps)
-    ranges = [(max(start, state.decided), to) for start, to in sweeps]
+    return [(max(start, state.decided), to) for start, to in sweeps]
+
+
+def find_undecided_ranges(name: str, cursor: Cursor, state: JobState, unadopted: Sequence[Edit]) -> list[TimeRange]:
+    """Return the ranges (after, until] of the job's undecided fires, up to the cursor or to its newest edit."""
+    ranges = sweep_ranges(name, cursor, state)
     if unadopted:
         cursor_time = cursor.decided_until(name)
         ranges.append((min(unadopted[0].since, cursor_time), max(unadopted[-1].since, cursor_time)))

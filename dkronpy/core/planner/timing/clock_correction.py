@@ -19,7 +19,7 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor, Pause, merge_ranges
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.timing.backlog import DefinitionTimeline, TimeRange, split_by_definition
+from dkronpy.core.planner.timing.backlog import DefinitionTimeline, TimeRange, split_by_definition, sweep_ranges
 from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
 from dkronpy.core.planner.timing.fires import compile_schedule, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import ScheduleError
@@ -84,7 +84,7 @@ def correct_job(
     early = state.early
     # An interrupted correction has already stored the early fires, and deleted some records that they are derived from.
     if early is None or early.commit != cursor.commit:
-        undecided = ((max(sweep.start, state.decided) + 1, sweep.to) for sweep in cursor.sweeps)
+        undecided = ((after + 1, until) for after, until in sweep_ranges(name, cursor, state))
         ran.update(_fires_that_ran(timeline, rewind_to - 1, cursor.decided_until(name), [*skipped_ranges, *undecided]))
         is_affected = ran or skipped_ranges or any(since > now for since, _ in timeline)
         early = EarlyFires(cursor.commit, now, pack_fires(sorted(ran)[:MAX_EARLY_FIRES])) if is_affected else None

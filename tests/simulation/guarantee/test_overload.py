@@ -302,7 +302,9 @@ def test_no_fire_is_lost_or_repeated_when_the_leader_sees_edits_late(seed: int) 
     for name, edits in world.store.edits.items():
         records = [each for each in world.history.values() if each.job == name]
         for fire in owed(edits, ended):
-            assert sum(each.fire <= fire <= max(each.fire, each.last) for each in records) == 1, (name, fire)
+            # The shared record of an older definition may span a fire that only a newer one has.
+            own = sum(fire in (each.fire, each.last) for each in records)
+            assert own == 1 or (not own and any(each.fire < fire < each.last for each in records)), (name, fire)
 
 
 @pytest.mark.parametrize("seed", seeds(4, full=200))
