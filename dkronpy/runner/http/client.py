@@ -24,8 +24,7 @@ if TYPE_CHECKING:
     from dkronpy.runner.http.sender import HttpSender
 
 _SENDER_MODULES: Final = (
-    *(f"dkronpy.util.{name}" for name in ("files.text", "tls", "tls.outgoing", "net.hosts", "net.requests")),
-    "dkronpy.util.net.proxies",
+    *(f"dkronpy.util.{name}" for name in ("files.text", "tls.outgoing", "net.hosts", "net.requests", "net.proxies")),
     "dkronpy.runner.system.pattern_search",
     *(f"dkronpy.runner.http.{name}" for name in ("progress", "request", "connections", "sender")),
 )

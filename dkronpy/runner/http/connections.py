@@ -32,27 +32,36 @@ _SWEEP_INTERVAL_SECONDS: Final = 10.0
 _PROBE_INTERVAL_SECONDS: Final = 15  # The probes keep a firewall from forgetting the connection.
 _READ_BYTES: Final = 1 << 16  # With asyncio's 256 kB, each read maps and unmaps memory: a fifth of a call's time.
 _DNS_CACHE_SECONDS: Final = 10
-_DNS_CACHE_HOSTS: Final = 10_000
+_MAX_REMEMBERED_HOSTS: Final = 10_000
 _KEEP_ALIVE_PATTERN: Final = re.compile(r"timeout=([0-9]{1,9})")
 
 
 class HttpConnection(ResponseHandler):
     """One connection, which carries one request at a time."""
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        super().connection_made(transport)
-        if hasattr(transport, "max_size"):
-            transport.max_size = _READ_BYTES  # pyrefly: ignore[missing-attribute]
-        self._socket: socket.socket = transport.get_extra_info("socket")
-        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        for option in (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL):
-            self._socket.setsockopt(socket.IPPROTO_TCP, option, _PROBE_INTERVAL_SECONDS)
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        super().__init__(loop)
+        self._descriptor = -1
         self._poller = select.poll()
-        self._poller.register(self._socket, select.POLLIN)
-        self._retires_at = self._usable_until = time.monotonic() + _MAX_AGE_SECONDS
         self._request_bytes = 0
+        self._retires_at = self._usable_until = time.monotonic() + _MAX_AGE_SECONDS
+        self._closed_at = 0.0
+        self.idle_since = 0.0
         self.closed_before_request = False
         """Whether it is certain that the server closed the connection before the latest request arrived."""
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        super().connection_made(transport)
+        if transport.is_closing():  # Through a proxy, aiohttp calls this some time after the TLS handshake.
+            return
+        if hasattr(transport, "max_size"):
+            transport.max_size = _READ_BYTES  # pyrefly: ignore[missing-attribute]
+        sock: socket.socket = transport.get_extra_info("socket")
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for option in (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL):
+            sock.setsockopt(socket.IPPROTO_TCP, option, _PROBE_INTERVAL_SECONDS)
+        self._descriptor = sock.fileno()
+        self._poller.register(sock, select.POLLIN)
 
     async def send(self, method: str, request: bytes) -> HttpResponse:
         """Send a request, and wait for the headers of its response. If that fails, close the connection."""
@@ -83,15 +92,24 @@ class HttpConnection(ResponseHandler):
         return not self.should_close and time.monotonic() < self._usable_until
 
     @property
-    def has_unread_data(self) -> bool:
-        """Whether something has arrived that the event loop has yet to see. If the connection is idle, it is ending."""
-        return bool(self._poller.poll(0))
+    def is_ending(self) -> bool:
+        """Whether the server has ended this idle connection, even if the event loop has yet to see that."""
+        return not self.is_connected() or bool(self._poller.poll(0))
+
+    @property
+    def idle_seconds(self) -> float:
+        """How long the connection has been idle, or had been when it closed."""
+        return (self._closed_at or time.monotonic()) - self.idle_since
+
+    def connection_lost(self, exc: BaseException | None) -> None:
+        self._closed_at = time.monotonic()
+        super().connection_lost(exc)
 
     def eof_received(self) -> None:
         # The server's last packet has acknowledged all that it had received by then. TIOCOUTQ counts the other bytes.
         with suppress(OSError, ValueError):  # The request then counts as received.
-            unacknowledged = int.from_bytes(fcntl.ioctl(self._socket, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
-            self.closed_before_request = unacknowledged >= self._request_bytes
+            count = fcntl.ioctl(self._descriptor, termios.TIOCOUTQ, bytes(4))
+            self.closed_before_request = int.from_bytes(count, sys.byteorder) >= self._request_bytes
         super().eof_received()
 
     def data_received(self, data: bytes) -> None:
@@ -106,7 +124,9 @@ class _Connector(aiohttp.TCPConnector):
 
     def __init__(self) -> None:
         super().__init__(
-            socket_factory=create_tracked_socket, ttl_dns_cache=_DNS_CACHE_SECONDS, dns_cache_max_size=_DNS_CACHE_HOSTS
+            socket_factory=create_tracked_socket,
+            ttl_dns_cache=_DNS_CACHE_SECONDS,
+            dns_cache_max_size=_MAX_REMEMBERED_HOSTS,
         )
         self._factory = partial(HttpConnection, loop=self._loop)
 
@@ -120,6 +140,8 @@ class ConnectionPool:
     def __init__(self, max_descriptors: int) -> None:
         self.connector = _Connector()
         self._idle: dict[Hashable, list[HttpConnection]] = {}
+        self._server_timeouts: dict[Hashable, float] = {}
+        """After how many idle seconds the server last closed a connection."""
         self._room = min(_MAX_IDLE_CONNECTIONS, max_descriptors)
         self._sweep_timer: asyncio.TimerHandle | None = None
 
@@ -129,20 +151,18 @@ class ConnectionPool:
         while idle:
             connection = idle.pop()
             self._room += 1
-            if connection.is_reusable and not connection.has_unread_data:
+            if self._is_usable(key, connection) and not self._may_end_now(key, connection):
                 return connection
             connection.abort()
         return None
 
     def put(self, key: Hashable, connection: HttpConnection) -> None:
         """Keep a connection for another call, or close it."""
-        if not (self._room and connection.is_reusable):
+        if self._room and connection.is_reusable:
+            connection.idle_since = time.monotonic()
+            self._keep(key, connection)
+        else:
             connection.abort()
-            return
-        self._room -= 1
-        self._idle.setdefault(key, []).append(connection)
-        if self._sweep_timer is None:
-            self._sweep_timer = asyncio.get_running_loop().call_later(_SWEEP_INTERVAL_SECONDS, self._sweep)
 
     async def close(self) -> None:
         if self._sweep_timer is not None:
@@ -153,6 +173,12 @@ class ConnectionPool:
         await self.connector.close()
         await asyncio.sleep(0)  # An aborted connection closes its socket in the next iteration of the event loop.
 
+    def _keep(self, key: Hashable, connection: HttpConnection) -> None:
+        self._room -= 1
+        self._idle.setdefault(key, []).append(connection)
+        if self._sweep_timer is None:
+            self._sweep_timer = asyncio.get_running_loop().call_later(_SWEEP_INTERVAL_SECONDS, self._sweep)
+
     def _sweep(self) -> None:
         """Close the connections that have expired."""
         self._sweep_timer = None
@@ -161,4 +187,22 @@ class ConnectionPool:
         for key, connections in idle.items():
             self._room += len(connections)
             for connection in connections:
-                self.put(key, connection)
+                if self._is_usable(key, connection):
+                    self._keep(key, connection)
+                else:
+                    connection.abort()
+
+    def _is_usable(self, key: Hashable, connection: HttpConnection) -> bool:
+        """Return whether an idle connection can take a request. If the server has ended it, note its timeout."""
+        if not connection.is_ending:
+            return connection.is_reusable
+        if len(self._server_timeouts) == _MAX_REMEMBERED_HOSTS:
+            self._server_timeouts.clear()
+        self._server_timeouts[key] = connection.idle_seconds
+        return False
+
+    def _may_end_now(self, key: Hashable, connection: HttpConnection) -> bool:
+        """Return whether the connection is within a tenth of the server's timeout. A job that runs every minute would
+        otherwise race a timeout of a minute each time, and a POST that loses the race can't always be sent again."""
+        timeout = self._server_timeouts.get(key)
+        return timeout is not None and abs(connection.idle_seconds - timeout) < timeout / 10

@@ -1,7 +1,7 @@
 """Builds the requests of a call: the first one, and one for each redirect.
 
-aiohttp chooses the headers. That takes longer than the rest of a call, so requests that differ only in their path and
-query share a `RequestTemplate`."""
+aiohttp chooses the headers. That takes longer than the rest of a call, so requests that differ only in their path,
+query and body share a `RequestTemplate`."""
 
 from __future__ import annotations
 
@@ -26,12 +26,11 @@ _JSON_DECODER: Final = msgspec.json.Decoder(dict[str, msgspec.Raw] | list[msgspe
 
 
 class RequestParts(NamedTuple):
-    """All of a request but its target, the path and query. `server` is the rest of the URL, with any login."""
+    """All of a request but its body and its target (the path and query). `server` is the rest of the URL."""
 
     method: str
     server: str
     headers: tuple[tuple[str, str], ...]
-    body: str
     tls: ssl.SSLContext | None
     """None trusts the system's authorities."""
     bypass_proxy: bool
@@ -43,39 +42,40 @@ class RequestTemplate:
     def __init__(self, parts: RequestParts) -> None:
         """Raises ValueError and InvalidProxyError."""
         url = URL(parts.server)
-        body = parts.body.encode()
         tls = (parts.tls or https_context()) if url.scheme == "https" else True
-        self.route = route = aiohttp.ClientRequest(parts.method, url, headers=parts.headers, data=body or None, ssl=tls)
+        self.route = route = aiohttp.ClientRequest(parts.method, url, headers=parts.headers, ssl=tls)
         if not parts.bypass_proxy:
             route_through_proxy(route)
         names = {name.lower() for name, _ in parts.headers}
         if (url.raw_user or url.raw_password) and "authorization" in names:
             raise ValueError("the URL has a login, and there is a header Authorization: remove one")
-        if "content-type" not in names and (body or parts.method in route.POST_METHODS):
-            # Many servers need the type of a JSON object or list.
-            route.headers["Content-Type"] = "application/json" if _is_json(body) else "application/octet-stream"
         for name, value in route.headers.items():
             if _CONTROL_CHARACTER_PATTERN.search(value):
                 raise ValueError(f"the header {name} has a control character, such as a line break: remove it")
-        length = route.headers.get("Content-Length", "0")
-        if not (length.isascii() and length.isdecimal()):
-            raise ValueError("the header Content-Length is not a number: remove it")
-        self._body = body[: int(length)]
+        self._own_length = _parse_length(route.headers["Content-Length"]) if "content-length" in names else None
+        self._needs_length = self._own_length is None and route.headers.pop("Content-Length", None) is not None
+        self._has_own_type = "content-type" in names
         self._own_id = route.headers.get(ID_HEADER)
         self._start = f"{parts.method} {url.origin() if route.proxy and not route.is_ssl() else ''}"
         self._headers = "".join(f"{name}: {value}\r\n" for name, value in route.headers.items())
         self.connection_key = route.connection_key
 
-    def encode(self, target: str, webhook_id: str, signing_keys: Sequence[bytes]) -> bytes:
+    def encode(self, target: str, body: bytes, webhook_id: str, signing_keys: Sequence[bytes]) -> bytes:
         """Return the request, with a signature of this moment if there are keys."""
         head = f"{self._start}{target or '/'} HTTP/1.1\r\n{self._headers}"
+        if not self._has_own_type and (body or self.route.method in self.route.POST_METHODS):
+            head += f"Content-Type: {_guess_content_type(body)}\r\n"
+        if self._own_length is not None:
+            body = body[: self._own_length]
+        elif body or self._needs_length:
+            head += f"Content-Length: {len(body)}\r\n"
         if self._own_id is None:
             head += f"{ID_HEADER}: {webhook_id}\r\n"
         if signing_keys:
             now = int(time.time())
-            signature = sign_webhook(signing_keys, self._own_id or webhook_id, now, self._body)
+            signature = sign_webhook(signing_keys, self._own_id or webhook_id, now, body)
             head += f"{TIMESTAMP_HEADER}: {now}\r\n{SIGNATURE_HEADER}: {signature}\r\n"
-        return f"{head}\r\n".encode() + self._body
+        return f"{head}\r\n".encode() + body
 
 
 def follow_redirect(parts: RequestParts, target: str, status: int, location: str) -> tuple[RequestParts, str, bool]:
@@ -91,17 +91,29 @@ def follow_redirect(parts: RequestParts, target: str, status: int, location: str
     if url.scheme not in ("http", "https"):
         raise aiohttp.NonHttpUrlRedirectClientError(location)
     dropped = frozenset[str]() if is_same_origin else _CREDENTIAL_HEADERS
-    if (status == 303 and parts.method != "HEAD") or (status in (301, 302) and parts.method == "POST"):
-        parts = parts._replace(method="GET", body="")  # as in browsers
+    if drops_body(parts.method, status):
+        parts = parts._replace(method="GET")
         dropped |= {"content-length"}
     headers = tuple(header for header in parts.headers if header[0].lower() not in dropped)
     keeps_login = is_same_origin and "@" not in server
     return parts._replace(server=parts.server if keeps_login else server, headers=headers), target, is_same_origin
 
 
-def _is_json(body: bytes) -> bool:
+def drops_body(method: str, status: int) -> bool:
+    """Return whether a redirect turns the request into a GET without a body, as it does in browsers."""
+    return method != "HEAD" if status == 303 else status in (301, 302) and method == "POST"
+
+
+def _parse_length(text: str) -> int:
+    if not (text.isascii() and text.isdecimal()):
+        raise ValueError("the header Content-Length is not a number: remove it")
+    return int(text)
+
+
+def _guess_content_type(body: bytes) -> str:
+    """Recognize a JSON object or list, because many servers need its type."""
     try:
         _JSON_DECODER.decode(body)
     except (msgspec.DecodeError, RecursionError):
-        return False
-    return True
+        return "application/octet-stream"
+    return "application/json"

@@ -21,7 +21,7 @@ from dkronpy.core.values.units import format_duration
 from dkronpy.runner.http.connections import ConnectionPool, HttpConnection
 from dkronpy.runner.http.outcome import HttpOutcome
 from dkronpy.runner.http.progress import HttpResponse, RequestProgress, describe_connect_error
-from dkronpy.runner.http.request import RequestParts, RequestTemplate, follow_redirect
+from dkronpy.runner.http.request import RequestParts, RequestTemplate, drops_body, follow_redirect
 from dkronpy.runner.system.pattern_search import MAX_SEARCH_SECONDS, PatternSearcher
 from dkronpy.util.files.text import file_version
 from dkronpy.util.net.urls import split_url
@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 _MAX_SEARCHED_BYTES: Final = 4 << 20  # The job's option `expectBody` only sees this much of the body.
 _MAX_URL_CHARS: Final = 120
 _MAX_REQUESTS: Final = 10
-_MAX_TEMPLATES: Final = 256  # Each holds a body.
+_MAX_TEMPLATES: Final = 2000
 _REDIRECT_CODES: Final = frozenset({301, 302, 303, 307, 308})
 _TLS_FILE_THREADS: Final = DaemonThreadPool("the files for TLS", 100)
 
@@ -89,11 +89,12 @@ class HttpSender:
         """Return the status, and as much of the body as `expectBody` needs."""
         server, target = split_url(config.url)
         tls = await _get_tls_context(config)
-        parts = RequestParts(config.method, server, config.headers, config.body, tls, config.bypass_proxy)
+        parts = RequestParts(config.method, server, config.headers, tls, config.bypass_proxy)
+        body = config.body.encode()
         signing_keys = config.signing_keys
         for _ in range(_MAX_REQUESTS):
             template = self._get_template(parts)
-            request = template.encode(target, webhook_id, signing_keys)
+            request = template.encode(target, body, webhook_id, signing_keys)
             connection, response = await self._send(template, request, progress)
             progress.response = response
             try:
@@ -106,6 +107,7 @@ class HttpSender:
                 raise
             finally:
                 self._pool.put(template.connection_key, connection)
+            body = b"" if drops_body(parts.method, response.status) else body
             parts, target, is_same_origin = follow_redirect(parts, target, response.status, location)
             signing_keys = signing_keys if is_same_origin else ()
         raise ValueError(progress.describe_redirect_loop(_MAX_REQUESTS))

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import ssl
 import threading
 from collections.abc import AsyncIterator
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
@@ -18,6 +20,7 @@ from dkronpy.core.options.http import parse_http
 from dkronpy.runner.http import HttpJobClient, connections, host_queue
 from tests.integration.runner.conftest import Agent
 from tests.integration.runner.test_http_failures import DISPATCH, get
+from tests.support.certificates import equip, make_certificates
 from tests.support.outside.raw_server import OK, raw_server
 from tests.support.outside.threaded_server import Call, threaded_server
 from tests.support.waiting import eventually
@@ -152,12 +155,43 @@ async def test_idle_connections_are_limited_and_expire(monkeypatch: pytest.Monke
 @pytest.mark.parametrize("is_noticed", [True, False], ids=["before the request", "while it is on its way"])
 async def test_a_stale_connection_costs_no_call(client: HttpJobClient, monkeypatch, is_noticed: bool):
     if not is_noticed:
-        monkeypatch.setattr(connections.HttpConnection, "has_unread_data", False)
+        monkeypatch.setattr(connections.HttpConnection, "is_ending", False)
     with threaded_server() as server:
         assert await call(client, server.url, body="1") == ""
         server.hang_up()
         assert await call(client, server.url, body="2") == ""
     assert [seen.body for seen in server.calls] == [b"1", b"2"]
+
+
+async def test_no_request_races_a_timeout_that_the_server_has_shown(client: HttpJobClient, monkeypatch):
+    with threaded_server() as server:
+
+        async def count_connections_after(idle_seconds: float) -> int:
+            monkeypatch.setattr(connections.HttpConnection, "idle_seconds", idle_seconds)
+            assert await call(client, server.url) == ""
+            return len(server.connections)
+
+        assert [await count_connections_after(seconds) for seconds in (0, 59)] == [1, 1]
+        server.hang_up()
+        assert [await count_connections_after(seconds) for seconds in (60, 30, 59, 30)] == [2, 2, 3, 3]
+
+
+async def test_a_tunnel_through_a_proxy_is_kept(client: HttpJobClient, monkeypatch, tmp_path: Path):
+    tls = equip(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), make_certificates(tmp_path), "server")
+
+    async def answer_in_tunnel(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await writer.start_tls(tls)
+        while await reader.read(1 << 16):
+            writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+
+    async with raw_server(b"HTTP/1.1 200 OK\r\n\r\n", answer_in_tunnel) as proxy:
+        monkeypatch.setenv("https_proxy", proxy.address)
+        monkeypatch.setenv("no_proxy", "")
+        for _ in range(2):
+            assert await call(client, "https://shop.test/", tlsNoVerifyPeer="true") == ""
+        assert len(proxy.heard) == 1
+        tls.verify_mode = ssl.CERT_REQUIRED
+        assert "client certificate" in await call(client, "https://other.test/", tlsNoVerifyPeer="true")
 
 
 @pytest.mark.parametrize(("method", "sent"), [("POST", 1), ("GET", 2)])
