@@ -41,10 +41,11 @@ class AdoptionProgress(msgspec.Struct, frozen=True, gc=False):
 
 
 class EarlyFires(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Fires that ran before they were due, because a clock was ahead. They do not run again.
+    """Fires ahead of the cursor that are decided, and do not run again. They ran before they were due because a clock
+    was ahead, or have overtaken other fires while the cluster was behind.
 
-    The leader found them when it set the cursor with the number `commit` back to the time `back`.
-    `core/planner/timing/exclusions.py` packs and unpacks `fires`."""
+    The leader found the former when it set the cursor with the number `commit` back to the time `back`. Both are 0 for
+    the latter. `core/planner/timing/exclusions.py` packs and unpacks `fires`."""
 
     commit: int
     back: TimeNs

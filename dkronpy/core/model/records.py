@@ -36,7 +36,7 @@ class Cursor(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The leader's position in the sequence of all fires, which is ordered by time and then by job name.
 
     Every fire up to (`time`, `job`) is decided, except fires in `sweeps` and fires of jobs with edits that the leader
-    has not processed yet."""
+    has not processed yet. Later fires are undecided, except those in `JobState.early`."""
 
     time: TimeNs
     job: str = ""

@@ -27,7 +27,11 @@ from dkronpy.core.model.records import Backfill, Cursor, RunRecord, TriggerRecor
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.run import Run
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import MILLISECOND, SECOND, DurationNs, TimeNs
+
+_START_REPORT_DELAY_NS: Final = 100 * MILLISECOND
+_BUSY_START_REPORT_DELAY_NS: Final = SECOND
+_BUSY_FROM_STARTS: Final = 32
 
 
 @dataclass(slots=True)
@@ -70,6 +74,12 @@ class Inbox:
     """Jobs whose history was deleted on request, up to a time."""
     purged: deque[str] = field(default_factory=deque)
     """Deleted jobs whose history, edits and links are gone."""
+
+    @property
+    def start_report_delay(self) -> DurationNs:
+        """How long to hold back the report of a start. If the execution ends by then, one write records both. That is
+        worth a longer wait when many executions start at once."""
+        return _START_REPORT_DELAY_NS if len(self.started) < _BUSY_FROM_STARTS else _BUSY_START_REPORT_DELAY_NS
 
     def reject(self, message: DispatchRejected, now: TimeNs) -> None:
         """Note that a node will not start a dispatch. The attempt has failed, unless it may be sent again."""
