@@ -1,11 +1,13 @@
 """Measures how many runs per second servers, etcd and agents can decide, start and record.
 
-    python bench/cluster_bench.py [--agents 4] [--jobs 100] [--seconds 15] [--sweep]
-    python bench/cluster_bench.py --servers 3 --agents 0 --jobs 500 --stores own etcd
+    python bench/cluster_bench.py [--agents 1 2 4] [--jobs 100] [--seconds 15] [--sweep] [--http]
+    python bench/cluster_bench.py --servers 3 --agents 0 --jobs 2000 --stores own etcd --http --saturate
 
-Every job runs `true` each second on one of the agents, or on a server if there are none. With --sweep, the number of
-jobs grows until the runs pile up. Every fire must have its record on every server. An outside etcd has as many members
-as there are servers, and keeps the history, too.
+Every job runs `true` each second on one of the agents, or on a server if there are none. With --http, it calls a
+receiver in this process instead, whose processor time is not counted. Every fire must have its record on every server.
+With --sweep, the number of jobs grows until the runs pile up. With --saturate, the jobs forbid overlap and should be
+more than the cluster can run, and no records are checked. An outside etcd has as many members as there are servers, and
+keeps the history, too.
 """
 
 from __future__ import annotations
@@ -16,15 +18,18 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from itertools import count
-from typing import Any
+from dataclasses import dataclass, field
+from itertools import count, product
+from typing import Any, NamedTuple
 
 from agent import cpu_seconds
 from cluster import STORES, RawLimits, etcd_pids, limit_time, prepared, raw_limits, runner_pids, wait_until_healthy
 
+from bench.usage import helpers, processor_seconds
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.support.agents.cluster import Cluster, ClusterNode
+from tests.support.callbacks import callback_job, receiving
 from tests.support.processes import SECOND
 from tests.support.storage.etcd import Etcd
 
@@ -32,21 +37,42 @@ KEPT_UP = 2.0
 """Unless runs pile up, they are recorded within this many seconds of their fire."""
 PATIENCE = 30
 """Seconds to wait for the records of the last fires."""
+SLOWEST_CREATION = 400
+"""New jobs begin at the time at which they exist, if only so many are created each second."""
+WARM_UP = 4
+"""Seconds for which new jobs run before they are measured."""
 
 
-def create(running: Cluster, first: int, last: int) -> None:
+@dataclass
+class Load:
+    """What the jobs do. If they call the receiver at `url`, it adds the time of each call to `calls`."""
+
+    seconds: int
+    saturate: bool
+    url: str | None = None
+    calls: list[float] = field(default_factory=list)
+
+    def job(self, name: str) -> dict[str, object]:
+        job = callback_job(name, "* * * * * *", self.url or "")
+        if self.url is None:
+            job |= {"executor": "shell", "executor_config": {"command": "true"}}
+        return job | {"concurrency": "forbid" if self.saturate else "allow"}
+
+
+def create(running: Cluster, load: Load, first: int, last: int) -> None:
+    """Create jobs, and wait until they have run for a while. They begin together, so as not to slow their creation."""
+    begin = time.time() + (last - first) / SLOWEST_CREATION
+    fields = {
+        "tags": {"server": "false:1" if running.agents else "true:1"},
+        "starts_at": format_rfc3339(int(begin * SECOND)),
+    }
+
     def post(index: int) -> None:
-        job = {
-            "name": f"job-{index}",
-            "schedule": "* * * * * *",
-            "tags": {"server": "false:1" if running.agents else "true:1"},
-            "executor": "shell",
-            "executor_config": {"command": "true"},
-        }
-        running.servers[0].call("POST", "/v1/jobs", job)
+        running.servers[0].call("POST", "/v1/jobs", load.job(f"job-{index}") | fields)
 
-    with ThreadPoolExecutor(16) as pool:  # the first jobs already keep the server busy
+    with ThreadPoolExecutor(16) as pool:
         list(pool.map(post, range(first, last)))
+    time.sleep(max(begin - time.time(), 0) + WARM_UP)
 
 
 def recorded(server: ClusterNode, since: int, until: int) -> list[Any]:
@@ -69,50 +95,62 @@ def lag_of(server: ClusterNode, jobs: int, last: int) -> float:
     return math.inf
 
 
-def processor_time(leader: ClusterNode, running: Cluster, etcds: list[int], runners: list[int]) -> dict[str, float]:
+def processor_time(leader: ClusterNode, running: Cluster, outside: Sequence[Etcd]) -> Counter[str]:
     """Return the processor time in seconds that each kind of process has used."""
-    kinds = {
-        "leader": [leader.pid],
-        "other servers": [server.pid for server in running.servers if server is not leader],
-        "etcd": etcds,
-        "agents": [agent.pid for agent in running.agents],
-        "runners": runners,
-    }
-    used = {kind: sum(map(cpu_seconds, pids)) for kind, pids in kinds.items() if pids}
-    return used | {"jobs": sum(cpu_seconds(pid, of_children=True) for pid in runners)}
+    named = dict.fromkeys(etcd_pids(running, outside), "etcd")
+    for node in running.nodes:
+        named |= {pid: name.rpartition(".")[2] for pid, name in helpers(node.data).items()}
+        named[node.pid] = "leader" if node is leader else "other servers" if node in running.servers else "agents"
+    used = processor_seconds(named)
+    used["jobs"] = sum(cpu_seconds(pid, of_children=True) for pid in runner_pids(running))
+    return used
 
 
-def measure(
-    running: Cluster, outside: Sequence[Etcd], jobs: int, seconds: int, limits: RawLimits
-) -> tuple[float, bool]:
-    """Print the figures for the fires of some seconds. Return how many seconds after the last one every server has its
-    results, and whether all runs are recorded as a success."""
+class Result(NamedTuple):
+    """The runs that have started each second, how many seconds after the last fire every server had its results, and
+    whether all runs are recorded as a success."""
+
+    rate: float
+    lag: float = math.inf
+    complete: bool = True
+
+
+def measure(running: Cluster, outside: Sequence[Etcd], load: Load, jobs: int, limits: RawLimits) -> Result:
+    """Print the figures for the fires of some seconds."""
     leader = running.wait_for_leader()
-    measured = leader, running, etcd_pids(running, outside), runner_pids(running)
     since = int(time.time()) + 1
-    last = since + seconds - 1
+    last = since + load.seconds - 1
     time.sleep(max(since - time.time(), 0))
-    before = processor_time(*measured)
+    before = processor_time(leader, running, outside)
     time.sleep(max(last - time.time(), 0))
-    after = processor_time(*measured)
-    with ThreadPoolExecutor() as pool:
-        lag = max(pool.map(lambda server: lag_of(server, jobs, last), running.servers))
+    used = processor_time(leader, running, outside) - before
+    lag, complete = (math.inf, True) if load.saturate else check_records(running, jobs, since, last)
 
-    own = recorded(leader, since, last + 1)
-    earlier = recorded(leader, since - PATIENCE, since) if lag > KEPT_UP else []  # which may have started as late
-    starts = [parse_rfc3339(run["started_at"]) / SECOND for run in [*earlier, *own] if run["started_at"]]
-    started = sum(since <= start < last for start in starts)
-    rate = started / (seconds - 1)
-    print(f"  offered {jobs} runs/s, reached {rate:.0f} ({rate / limits.spawns:.2f} of bare)")
-    used = {kind: (after[kind] - before[kind]) / max(started, 1) * 1e6 for kind in before}
-    parts = ", ".join(f"{kind} {time:.0f}" for kind, time in used.items())
-    print(f"  processor time for each run: {sum(used.values()):.0f} µs ({parts})", flush=True)
+    starts = load.calls
+    if load.url is None:
+        runs = recorded(leader, since - PATIENCE if lag > KEPT_UP else since, last + 1)  # Earlier ones may be late.
+        starts = [parse_rfc3339(run["started_at"]) / SECOND for run in runs if run["started_at"]]
+    started = max(sum(since <= start < last for start in starts), 1)
+    rate = started / (last - since)
+    print(
+        f"  offered {jobs} runs/s, reached {rate:.0f}" + ("" if load.url else f" ({rate / limits.spawns:.2f} of bare)")
+    )
+    parts = ", ".join(f"{kind} {seconds / started * 1e6:.0f}" for kind, seconds in used.most_common())
+    print(f"  processor time for each run: {used.total() / started * 1e6:.0f} µs ({parts})")
+    print(f"  the leader's share: {used['leader'] / used.total():.0%}", flush=True)
     if not leader.leads():
         print("  the leader has changed meanwhile")
+    return Result(rate, lag, complete)
 
+
+def check_records(running: Cluster, jobs: int, since: int, last: int) -> tuple[float, bool]:
+    """Print and return the `lag` and `complete` of a `Result` for the fires of these seconds."""
+    with ThreadPoolExecutor() as pool:
+        lag = max(pool.map(lambda server: lag_of(server, jobs, last), running.servers))
+    seconds = last - since + 1
     lacking: list[str] = []
     for server in running.servers:
-        runs = own if server is leader else recorded(server, since, last + 1)
+        runs = recorded(server, since, last + 1)
         if (states := Counter(run["state"] for run in runs)) != {"success": jobs * seconds}:
             lacking.append(f"{server.name} has {dict(states)}")
     outcome = f"NOT all recorded as a success ({'; '.join(lacking)})" if lacking else "all recorded on every server"
@@ -125,10 +163,12 @@ def main() -> None:
     options = argparse.ArgumentParser(description=__doc__)
     options.add_argument("--servers", type=int, default=1)
     options.add_argument("--stores", nargs="+", choices=STORES, default=["etcd"])
-    options.add_argument("--agents", type=int, default=4)
+    options.add_argument("--agents", type=int, nargs="+", default=[4])
     options.add_argument("--jobs", type=int, default=100)
     options.add_argument("--seconds", type=int, default=15)
     options.add_argument("--sweep", action="store_true")
+    options.add_argument("--http", action="store_true")
+    options.add_argument("--saturate", action="store_true")
     options.add_argument("--limit", type=int, default=235, help="seconds after which the program gives up")
     given = options.parse_args()
     if given.seconds < 2:
@@ -139,18 +179,26 @@ def main() -> None:
     limits = raw_limits()
     print(limits, flush=True)
     failed = False
-    for store in given.stores:
-        print(f"servers: {given.servers}, on {STORES[store]}; agents: {given.agents}", flush=True)
-        with prepared(store, servers=given.servers, agents=given.agents, members=given.servers) as (running, outside):
-            running.start()
-            wait_until_healthy(running, outside)
-            for jobs in count(given.jobs, given.jobs):
-                create(running, jobs - given.jobs, jobs)
-                time.sleep(2)
-                lag, complete = measure(running, outside, jobs, given.seconds, limits)
-                failed |= not complete
-                if not given.sweep or lag > KEPT_UP or not complete:
-                    break
+    load = Load(given.seconds, given.saturate)
+    rates: dict[tuple[str, int], float] = {}
+    with receiving(lambda call: load.calls.append(call.at)) as url:
+        load.url = url if given.http else None
+        for agents, store in product(given.agents, given.stores):
+            print(f"servers: {given.servers}, on {STORES[store]}; agents: {agents}", flush=True)
+            with prepared(store, servers=given.servers, agents=agents, members=given.servers) as (running, outside):
+                running.start()
+                wait_until_healthy(running, outside)
+                for jobs in count(given.jobs, given.jobs):
+                    create(running, load, jobs - given.jobs, jobs)
+                    result = measure(running, outside, load, jobs, limits)
+                    failed |= not result.complete
+                    rates[store, agents] = max(rates.get((store, agents), 0), result.rate)
+                    if not given.sweep or result.lag > KEPT_UP or not result.complete:
+                        break
+            if all((each, agents) in rates for each in STORES):
+                print(
+                    f"their own store reaches {rates['own', agents] / rates['etcd', agents]:.0%} of the rate with etcd"
+                )
     if failed:
         raise SystemExit("some runs are not recorded as a success")
 

@@ -1,18 +1,23 @@
 """Measures how many executions with their output each history records per second, compared with the same rows inserted
 by the database's bare driver on the same server, and how much of the disk they take. With --executions, also measures a
-large history: how fast it opens and records, and pages, text searches and people's own queries in it."""
+large history: how fast it opens and records, and pages, text searches and people's own queries in it. With
+--steady, measures instead the processor time of a run in an SQLite history that deletes as many runs as it records."""
 
 from __future__ import annotations
 
 import argparse
 import hashlib
+import os
 import resource
 import sqlite3
 import tempfile
 import time
+from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from functools import partial
 from pathlib import Path
+from statistics import median
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -20,8 +25,9 @@ import psutil
 import uvloop
 
 from bench.store_bench import flushes
+from bench.usage import bare_call_seconds, processes, processor_seconds
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
-from dkronpy.storage.history.contract import ExecutionQuery, History
+from dkronpy.storage.history.contract import ExecutionQuery, History, RetentionPolicy
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mongodb.tables import execution_document
 from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory
@@ -406,7 +412,50 @@ async def pages(name: str, history: History, count: int) -> None:
         print(f"{name:11} text {what}: slowest request {slowest:.2f} s; {requests} requests in {spent:.1f} s")
 
 
+async def steady(path: Path, jobs: int) -> None:
+    """Print what a run costs if each of the jobs runs every 5 seconds, and has as many runs as the retention keeps."""
+    retention = RetentionPolicy(count=40)
+    used = Counter()
+
+    def runs(number: int) -> list[Execution]:
+        return [execution(f"job{job}", 5 * number + job * 5 // jobs) for job in range(jobs)]
+
+    async def write(executions: Sequence[Execution]) -> None:
+        for start in range(0, len(executions), BATCH):
+            await record(history)(executions[start : start + BATCH])
+
+    async def repeat(step: Callable[[], Awaitable[bool]]) -> None:
+        while await step():
+            pass
+
+    async def timed(name: str, work: Awaitable[None]) -> None:
+        before = processor_seconds(processes(os.getpid(), path))
+        await work
+        for process, seconds in (processor_seconds(processes(os.getpid(), path)) - before).items():
+            used[name, process == "server"] += seconds
+
+    async with opened(SqliteHistory(path)) as history:
+        prune = partial(history.prune, retention, now=START)
+        await history.write([run for number in range(retention.count) for run in runs(number)], [])
+        await repeat(prune)
+        await repeat(history.update_text_index)
+        for number in range(retention.count, 2 * retention.count, 2):
+            await timed("recording", write(runs(number) + runs(number + 1)))
+            await timed("pruning", repeat(prune))
+            await timed("indexing", repeat(history.update_text_index))
+        surplus = await history.count(ExecutionQuery()) / jobs - retention.count
+    micros = 1e6 / jobs / retention.count
+    for name in ("recording", "pruning", "indexing"):
+        own, other = used[name, True] * micros, used[name, False] * micros
+        print(f"{name:11} {own:4.0f} µs for each run in the server's process, {other:4.0f} µs in another")
+    print(f"a bare call takes {median(bare_call_seconds()) * 1e6:.0f} µs; {surplus:.0f} runs of a job wait for pruning")
+
+
 async def run(options: argparse.Namespace) -> None:
+    if options.steady:
+        with tempfile.TemporaryDirectory(dir=options.dir, prefix="steady-bench-") as directory:
+            await steady(Path(directory, "history.db"), options.steady)
+        return
     for name in options.history:
         with tempfile.TemporaryDirectory(dir=options.dir, prefix=f"{name}-bench-") as directory:
             folder = Path(directory)
@@ -435,6 +484,7 @@ def main() -> None:
     parser.add_argument("--dir", type=Path, default=Path.cwd(), help="a folder on the disk to measure (default: .)")
     parser.add_argument("--seconds", type=float, default=3, help="length of each measurement")
     parser.add_argument("--executions", type=int, default=0, help="also search SQLite and PostgreSQL with this many")
+    parser.add_argument("--steady", type=int, default=0, metavar="JOBS", help="the number of jobs that keep running")
     uvloop.run(run(parser.parse_args()))
 
 
