@@ -169,7 +169,10 @@ class ServerStorage:
         async with asyncio.TaskGroup() as group:
             # Runs that are still under a job's old name would be pruned without regard to its own retention.
             pruning = prune_history(
-                self.history, settings, self.mirror.jobs, lambda: self._is_leader() and not self.mirror.open_renames
+                self.history,
+                settings,
+                self.mirror.with_retention,
+                lambda: self._is_leader() and not self.mirror.open_renames,
             )
             start_critical_task(group, pruning, "pruning")
             start_critical_task(group, audit_keeper.run(self._is_leader), "audit log")
