@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, MutableMapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
 from functools import partial
@@ -37,6 +37,9 @@ JOBS_PER_SECOND = 25
 costs more than recording a run, so with more jobs, each one is written less often."""
 JOBS_PER_WRITE = 100
 JOBS_PER_PAGE = 500
+PAGE_DELAY_SECONDS = 0.25
+UNDELAYED_JOBS = 20_000
+"""A new leader reads the statistics of this many jobs at once. It reads the others slowly, to keep runs on time."""
 RETRY_DELAY_SECONDS = 2.0
 
 _Version = tuple[int, int]
@@ -65,15 +68,15 @@ class StatisticsWriter:
         history: History,
         quantiles: Sequence[float],
         jobs: Mapping[str, Job],
-        states: MutableMapping[str, JobState],
+        states: Mapping[str, JobState],
         on_folded: Callable[[str, DigestPosition], None],
     ) -> None:
         self._history = history
         self._quantiles = quantiles
         self._jobs = jobs
         self._states = states
-        self._unchecked_states: MutableMapping[str, JobState] | None = copy(states)
-        """The committed states, until the statistics in the history have been read."""
+        self._inherited_states = copy(states)
+        """What earlier leaders have committed, until it has been compared with the history."""
         self._loaded = False
         self._on_folded = on_folded
         self._summaries: dict[str, bytes] = {}
@@ -97,10 +100,8 @@ class StatisticsWriter:
             if state is None:
                 for table in (self._summaries, self._changed, self._due):
                     table.pop(name, None)
-            elif self._unchecked_states is None:
-                self._schedule_write(name, state)
             else:
-                self._unchecked_states[name] = state
+                self._schedule_write(name, state)
 
     @property
     def is_behind(self) -> bool:
@@ -120,8 +121,13 @@ class StatisticsWriter:
         return rows
 
     async def run(self) -> None:
-        """Read the statistics in the history, then write changes, until cancelled."""
-        await self._retry(self._load)
+        """Read the statistics in the history, and write changes, until cancelled."""
+        await self._retry(self._history.catch_up)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._retry(self._load))
+            await self._write_changes()
+
+    async def _write_changes(self) -> None:
         loop = asyncio.get_running_loop()
         while True:
             self._wake.clear()
@@ -154,26 +160,29 @@ class StatisticsWriter:
             self._next_round = asyncio.get_running_loop().time() + self._history.statistics_delay_seconds
             self._wake.set()
         self._changed[name] = version
-        folded_count = stored.observed if stored is not None and stored.version[0] == statistics.origin else 0
+        folded_count = statistics.first_recent - 1
+        if stored is not None and stored.version[0] == statistics.origin:
+            folded_count = stored.observed
         is_busy = len(self._changed) > self._jobs_per_round
         if statistics.observed - folded_count >= (OBSERVATIONS_PER_BUSY_FLUSH if is_busy else OBSERVATIONS_PER_FLUSH):
             self._due[name] = None
             self._wake.set()
 
     async def _load(self) -> None:
-        await self._history.catch_up()
+        """Read the quantiles in the history, and find the statistics that earlier leaders have not written."""
         after = ""
         while True:
             page = await self._history.list_statistics(after=after, limit=JOBS_PER_PAGE)
-            await self._remember(page)
+            self._remember(page, await asyncio.to_thread(_summarize, page, self._quantiles))
             if len(page) < JOBS_PER_PAGE:
                 break
             after = page[-1].job
-        states = self._unchecked_states or {}
-        self._unchecked_states = None
-        async for name, state in cooperatively(states.items()):
+            if len(self._summaries) > UNDELAYED_JOBS:
+                await asyncio.sleep(PAGE_DELAY_SECONDS)
+        async for name, state in cooperatively(self._inherited_states.items()):
             if name not in self._changed:
                 self._schedule_write(name, state)
+        self._inherited_states = {}
         self._loaded = True
         self._rows.clear()
 
@@ -184,7 +193,7 @@ class StatisticsWriter:
             jobs = {name: self._jobs.get(name) or Job(name) for name in states}
             new = await asyncio.to_thread(_fold_jobs, states, older, jobs)
             await self._history.write_statistics(new)
-            await self._remember(new)
+            self._remember(new, await asyncio.to_thread(_summarize, new, self._quantiles))
             for name in names:
                 state = self._changed_state(name)
                 self._changed.pop(name, None)
@@ -197,10 +206,10 @@ class StatisticsWriter:
         state = self._states.get(name)
         return state if state is not None and state.figures.version == self._changed.get(name) else None
 
-    async def _remember(self, statistics: Sequence[JobStatistics]) -> None:
-        summaries = await asyncio.to_thread(_summarize, statistics, self._quantiles)
+    def _remember(self, statistics: Sequence[JobStatistics], summaries: Sequence[bytes]) -> None:
         for record, summary in zip(statistics, summaries, strict=True):
-            if record.job in self._states:
+            stored = self._stored(record.job)  # It may have been written since this record was read.
+            if record.job in self._states and (stored is None or stored.version <= record.figures.version):
                 self._summaries[record.job] = summary
                 self._rows.pop(record.job, None)
                 self._on_folded(record.job, (record.figures.origin, record.figures.observed))
