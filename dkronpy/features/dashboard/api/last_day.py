@@ -104,11 +104,7 @@ class LastDayCounter(ContextUser):
         """Return each job's newest failed or missed execution of the last day, newest first, except for shadows."""
         oldest = self._now() - MINUTES_PER_DAY * MINUTE
         recent = [execution for execution in self._problems.values() if _end_time(execution) >= oldest]
-        return sorted((run for run in recent if not self._is_shadow(run.job)), key=_end_time, reverse=True)
-
-    def _is_shadow(self, name: str) -> bool:
-        job = self._jobs.get(name)
-        return job is not None and job.value.shadow
+        return sorted((run for run in recent if run.job not in self._mirror.shadows), key=_end_time, reverse=True)
 
     def _get_minute(self, number: int) -> MinuteTally:
         slot = self._ring[number % _RING_MINUTES]
@@ -129,8 +125,8 @@ class LastDayCounter(ContextUser):
         """Return the executions of the day before `began`. Shadows (jobs whose fires start nothing) are left out,
         because their records would crowd out the others."""
         jobs = None if self._visibility is None else self._visibility.names
-        if shadows := {name for name, job in self._jobs.items() if job.value.shadow}:
-            jobs = frozenset(self._jobs if jobs is None else jobs) - shadows
+        if self._mirror.shadows:
+            jobs = frozenset(self._jobs if jobs is None else jobs) - self._mirror.shadows
         query = ExecutionQuery(since=began - MINUTES_PER_DAY * MINUTE, jobs=jobs)
         executions: list[Execution] = []
         cursor: str | None = None

@@ -300,10 +300,10 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         failed = (name for name, state in self._mirror.notable_states.items() if state.status in failing)
         return JobCountsSchema(
             total=len(jobs),
-            disabled=sum(entry.value.disabled for entry in jobs.values()),
+            disabled=sum(name in jobs for name in self._mirror.disabled),
             failing=sum(not jobs[name].value.shadow for name in failed if name in jobs),
             in_outage=len(visibility.outages),
-            shadow=sum(entry.value.shadow for entry in jobs.values()),
+            shadow=sum(name in jobs for name in self._mirror.shadows),
             moving=sum(job.name in jobs for job, _ in migrating_jobs(self._mirror)),
         )
 
