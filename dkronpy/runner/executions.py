@@ -43,6 +43,7 @@ log = logging.getLogger(__name__)
 
 _ACKNOWLEDGED_RETENTION_NS: Final = HOUR  # For this long, an acknowledged execution can't start again.
 _OUTPUT_EVENT_INTERVAL_SECONDS: Final = 0.25
+_MAX_JOURNALED_OUTPUT_BYTES: Final = 16 << 20  # In total. A new agent gets all of it in one message.
 
 
 class ExecutionManager(ExecutionListener):
@@ -60,7 +61,12 @@ class ExecutionManager(ExecutionListener):
         self._executions: dict[str, LocalExecution] = {}
         self._in_earlier_runners: dict[str, ExecutionKey] = {}
         """The executions that earlier, still living runners had when this runner started."""
-        self._with_new_output: set[LocalExecution] = set()
+        self._with_new_output: dict[LocalExecution, float] = {}
+        """The executions whose output the agent has yet to hear of, and from when on it may."""
+        self._output_timer: asyncio.TimerHandle | None = None
+        self._journaled_output_bytes = 0
+        self.journals_output = True
+        """Whether a short output may go into the journal instead of a file."""
         self._boot_id = read_boot_id()
         self._directories = RunDirectories(spool.path.parent)
         death_cause = read_cause(spool.path, delete=True)
@@ -77,6 +83,11 @@ class ExecutionManager(ExecutionListener):
     @property
     def unacknowledged(self) -> Collection[LocalExecution]:
         return self._executions.values()
+
+    @property
+    def _reserved_bytes(self) -> int:
+        """How much room the journal needs for the records that the executions may still write."""
+        return RESERVED_BYTES_PER_EXECUTION * len(self._executions) + self._journaled_output_bytes
 
     def mask_secrets(self, text: str) -> str:
         for execution in self._executions.values():
@@ -105,7 +116,7 @@ class ExecutionManager(ExecutionListener):
             else:
                 accepted[name] = self._accept(name, dispatch)
         # Reserving journal space now guarantees that every result can be recorded, even if the disk fills up.
-        room = RESERVED_BYTES_PER_EXECUTION * (len(self._executions) + len(accepted))
+        room = self._reserved_bytes + RESERVED_BYTES_PER_EXECUTION * len(accepted)
         try:
             self._journal.append([execution.accepted for execution in accepted.values()], room=room)
             self._executions |= accepted  # before the await, so that a concurrent duplicate is rejected
@@ -146,9 +157,12 @@ class ExecutionManager(ExecutionListener):
         self.flush_journal()
         for execution in done:
             del self._executions[execution.id]
-            execution.output.remove()
+            if execution.output.is_held:
+                self._journaled_output_bytes -= execution.output.size
+            else:
+                execution.output.remove()
         if self._journal.needs_compaction:
-            self._journal.compact(self._snapshot_records(), RESERVED_BYTES_PER_EXECUTION * len(self._executions))
+            self._journal.compact(self._snapshot_records(), self._reserved_bytes)
 
     def flush_journal(self) -> None:
         """Write the pending records to the journal. Their space is reserved, so this only fails if the disk is broken.
@@ -166,6 +180,9 @@ class ExecutionManager(ExecutionListener):
         tasks = [task for each in self.unacknowledged for task in (each.user_lookup, each.http_task)]
         await cancel_and_wait(*tasks)
         await self._http.close()
+        for execution in self.unacknowledged:
+            if execution.finished is None:
+                execution.output.spill()
         self.flush_journal()
         self._journal.close()
 
@@ -181,9 +198,11 @@ class ExecutionManager(ExecutionListener):
         self.flush_journal()
 
     def on_output(self, execution: LocalExecution) -> None:
-        if not self._with_new_output:
-            self._loop.call_later(_OUTPUT_EVENT_INTERVAL_SECONDS, self._report_new_output)
-        self._with_new_output.add(execution)
+        # The agent reads new output from files. If the execution ends during the delay, held output needs none.
+        delay = _OUTPUT_EVENT_INTERVAL_SECONDS if execution.output.is_held else 0
+        self._with_new_output.setdefault(execution, self._loop.time() + delay)
+        if self._output_timer is None:
+            self._output_timer = self._loop.call_later(_OUTPUT_EVENT_INTERVAL_SECONDS, self._report_new_output)
 
     def on_exited(self, execution: LocalExecution, exited: journal.Exited) -> None:
         self._record(exited)
@@ -206,10 +225,13 @@ class ExecutionManager(ExecutionListener):
         if error and not (quiet and output.size):
             output.add_note(error)
         output.close()
-        self._with_new_output.discard(execution)
+        if output.is_held and not self._reserve_for_output(output.size):
+            output.spill()
+            output.close()
+        self._with_new_output.pop(execution, None)
         inline = len(output.inline_data) == output.size
         data, problem = self._close_directory(execution) if execution.accepted.directory else ("", "")
-        has_files = self._files.exist(execution.id)
+        has_files = execution.accepted.process and self._files.exist(execution.id)
         result = self._files.read_result(execution.id) if has_files else ("", "")
         if any(result):
             data, problem = result
@@ -236,7 +258,8 @@ class ExecutionManager(ExecutionListener):
         )
         # The next runner can read return data from the run's directory again, but couldn't mask the secrets in it.
         kept_data = data if output.mask is not None or any(result) or is_trial(execution.key[0]) else ""
-        execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=b"", data=kept_data))
+        kept_tail = output.tail if output.is_held else b""
+        execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=kept_tail, data=kept_data))
         self._record(execution.finished)
         if has_files:
             self.flush_journal()  # or a crash would lose the result with its file
@@ -244,6 +267,17 @@ class ExecutionManager(ExecutionListener):
         if execution.cgroup is not None:
             execution.cgroup.remove()
         self._emit(execution.ended)
+
+    def _reserve_for_output(self, size: int) -> bool:
+        """Make room in the journal for an output of `size` bytes, and return whether that was possible."""
+        if not self.journals_output or self._journaled_output_bytes + size > _MAX_JOURNALED_OUTPUT_BYTES:
+            return False
+        try:
+            self._journal.reserve(self._reserved_bytes + size)
+        except OSError:
+            return False
+        self._journaled_output_bytes += size
+        return True
 
     def _close_directory(self, execution: LocalExecution) -> tuple[str, str]:
         """Return the job's return data and any problem with it. Remove the execution's directory if it is empty."""
@@ -351,15 +385,21 @@ class ExecutionManager(ExecutionListener):
                         execution.output.add_note(note)
                     self.on_finished(execution, state, error=error, quiet=True, connect_error=connect_error)
 
+        execution.output.hold()
         self.on_started(execution, Spawned(execution.id, time.time_ns()))
         call = self._http.run(dispatch, config, write, execution.output.piece_bytes)
         execution.http_task = self._loop.create_task(call)
         execution.http_task.add_done_callback(done)
 
     def _report_new_output(self) -> None:
-        for execution in self._with_new_output:
+        now = self._loop.time()
+        for execution in [execution for execution, due in self._with_new_output.items() if due <= now]:
+            del self._with_new_output[execution]
+            execution.output.spill()
             self._emit(OutputGrew(execution.key, execution.output.size))
-        self._with_new_output.clear()
+        self._output_timer = None
+        if self._with_new_output:
+            self._output_timer = self._loop.call_later(_OUTPUT_EVENT_INTERVAL_SECONDS, self._report_new_output)
 
     def _record(self, record: JournalRecord) -> None:
         """Queue a record for the journal. All records of one iteration of the event loop are written together."""
@@ -392,6 +432,7 @@ class ExecutionManager(ExecutionListener):
                 execution.output.copy_to(self._directories.execution_path(execution.key))
             if execution.finished is not None:
                 ended = execution.finished.ended
+                self._journaled_output_bytes += len(ended.tail)
                 inline = len(execution.output.inline_data) == ended.size <= MAX_INLINE_BYTES
                 execution.ended = replace(ended, tail=execution.output.inline_data) if inline else ended
                 if execution.accepted.directory and not (execution.accepted.secrets or ended.data):

@@ -119,7 +119,7 @@ class Exited(msgspec.Struct, frozen=True, tag="exited", array_like=True):
 class Finished(msgspec.Struct, frozen=True, tag="finished", array_like=True):
     """The execution ended. `ended` lacks the output and the data that the job returned, which have files of their own.
     If the execution had secrets, `ended` does hold the returned data, masked, because the file isn't masked.
-    It also holds the data of `$RETURN_DATA_FILE`, which is deleted at once."""
+    It also holds the data of `$RETURN_DATA_FILE`, which is deleted at once, and a short output that has no file."""
 
     id: str
     ended: ExecutionEnded
@@ -188,14 +188,17 @@ class Journal:
         if self._sync_error:
             raise OSError(self._sync_error)
         data = b"".join(map(_encode_frame, records))
-        required = self._end + len(data) + room
-        if required > self._allocated:
-            allocated = math.ceil(required / _ALLOCATION_STEP_BYTES) * _ALLOCATION_STEP_BYTES
-            _allocate(self._fd, self._allocated, allocated - self._allocated)
-            self._allocated = allocated
+        self.reserve(len(data) + room)
         _write_all(self._fd, data, self._end)
         self._end += len(data)
         self._append_count += 1
+
+    def reserve(self, room: int) -> None:
+        """Make sure that the file has `room` bytes for further records. Raises: OSError."""
+        if self._end + room > self._allocated:
+            allocated = math.ceil((self._end + room) / _ALLOCATION_STEP_BYTES) * _ALLOCATION_STEP_BYTES
+            _allocate(self._fd, self._allocated, allocated - self._allocated)
+            self._allocated = allocated
 
     def sync(self) -> None:
         """Make all appended records durable, and block until then. Raises: OSError."""

@@ -56,8 +56,6 @@ class LocalExecution:
     def resume(cls, replayed: ReplayedExecution, output: SpoolOutput) -> LocalExecution:
         """Restore an execution of an earlier runner from its journal."""
         execution = cls(replayed.accepted, output)
-        if execution.accepted.secrets:
-            output.mask = HideAllMask()  # until the supervisor has decrypted the secrets
         for record in replayed.later_records:
             match record:
                 case Spawned():
@@ -71,6 +69,11 @@ class LocalExecution:
                     execution.finished = record
                 case _:
                     raise AssertionError(record)
+        if execution.finished is not None and execution.finished.ended.tail:
+            output.hold()
+            output.append(execution.finished.ended.tail)
+        if execution.accepted.secrets:
+            output.mask = HideAllMask()  # until the supervisor has decrypted the secrets
         return execution
 
     @property

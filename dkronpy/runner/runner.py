@@ -124,12 +124,12 @@ class Runner:
         self._idle_timer.cancel()
 
     def _list_statuses(self) -> list[ExecutionStatus]:
-        """Describe the unacknowledged executions, with at most `_MAX_WELCOME_OUTPUT_BYTES` of output in total."""
+        """Describe the unacknowledged executions, with at most `_MAX_WELCOME_OUTPUT_BYTES` from files in total."""
         remaining_bytes = _MAX_WELCOME_OUTPUT_BYTES
         statuses: list[ExecutionStatus] = []
         for each in self._executions.unacknowledged:
             ended = each.ended
-            if ended is not None:
+            if ended is not None and not each.output.is_held:
                 remaining_bytes -= len(ended.tail)
                 if remaining_bytes < 0:
                     ended = msgspec.structs.replace(ended, tail_start=ended.size, tail=b"")
@@ -138,10 +138,12 @@ class Runner:
         return statuses
 
     async def _start(self, agent: MessageSocket, message: RunnerStart) -> None:
-        for dispatch in message.orders:
-            if not message.knows_scripts and dispatch.executor == "shell":
-                for option in ("script", "env_file", *LIMIT_OPTIONS):
-                    dispatch.config.pop(option, None)
+        if not message.knows_scripts:
+            self._executions.journals_output = False  # Such an agent reads the output of a large backlog from files.
+            for dispatch in message.orders:
+                if dispatch.executor == "shell":
+                    for option in ("script", "env_file", *LIMIT_OPTIONS):
+                        dispatch.config.pop(option, None)
         if self._shutting_down:
             rejected = [(dispatch.key, protocol.SHUTTING_DOWN_REASON) for dispatch in message.orders]
         else:

@@ -57,7 +57,8 @@ def sync_directory(path: Path) -> None:
 #
 # Each runner also has a slot, see `dkronpy.runner.slots`.
 #
-# An execution's output is split into files, its *segments*. The oldest segments are deleted.
+# An execution's output is split into files, its *segments*. The oldest segments are deleted. The short output of a
+# short execution has no files: the runner *holds* it in memory, and writes it to its journal with the result.
 
 SEGMENT_BYTES: Final = 1 << 20
 
@@ -126,7 +127,7 @@ def format_note(text: str) -> bytes:
 
 
 class SpoolOutput:
-    """The output of one execution, while it is written. Creates its files with the first byte."""
+    """The output of one execution, while it is written. Creates its files with the first byte that it doesn't hold."""
 
     def __init__(
         self, directory: Path | str, segment_bytes: int = SEGMENT_BYTES, max_segments: int = MAX_SEGMENTS
@@ -142,6 +143,8 @@ class SpoolOutput:
         self._at_line_start = True
         self._marks: OutputMarks | None = OutputMarks()
         self.size = 0
+        self.is_held = False
+        """Whether the output is only in `tail`, and not in files."""
         self.tail = b""
         """The last `MAX_INLINE_BYTES` bytes, also if the disk had no room for them."""
         self.write_error = ""
@@ -174,6 +177,18 @@ class SpoolOutput:
         searches = 0 if self.mask is None else self.mask.searches
         return max(_MAX_DRAIN_BYTES // max(searches, 1), _MIN_PIECE_BYTES)
 
+    def hold(self) -> None:
+        """If there is no output yet, keep it in memory until it exceeds `MAX_INLINE_BYTES`, or until `spill`."""
+        if not self.size:
+            self.is_held = True
+
+    def spill(self) -> None:
+        """Write the held output to a file, and hold no more."""
+        if self.is_held:
+            self.is_held = False
+            self.size = 0
+            self._store(self.tail)
+
     def copy_to(self, directory: Path) -> None:
         """Also write the output to a file in the run's directory, beginning with the bytes that this file lacks."""
         try:
@@ -191,12 +206,13 @@ class SpoolOutput:
             copy.append(data)
             offset += len(data)
 
-    def drain(self, pipe: int, limit: int = _MAX_DRAIN_BYTES) -> bool:
+    def drain(self, pipe: int, limit: int = _MAX_DRAIN_BYTES, *, may_hold: bool = False) -> bool:
         """Move at most `limit` bytes from `pipe` into the spool. Returns False once the pipe is empty and no process
         can write to it.
 
         The kernel moves the bytes, so none are lost if the runner dies between reading and writing, unless they have to
-        be masked, or the system has no `splice`.
+        be masked, or the system has no `splice`. A pipe that no process has open would die with the runner in any case,
+        so with `may_hold` its bytes are held.
         """
         poller = select.poll()
         poller.register(pipe, select.POLLIN)
@@ -204,6 +220,8 @@ class SpoolOutput:
             events = poller.poll(0)
             if not events or not events[0][1] & select.POLLIN:
                 return not events
+            if may_hold and events[0][1] & select.POLLHUP:
+                self.hold()
             limit -= self._move(pipe, limit)
         return True
 
@@ -212,6 +230,17 @@ class SpoolOutput:
         self._write(data if self.mask is None else self.mask.feed(data, last=last))
 
     def _write(self, data: bytes) -> None:
+        if not data:
+            return
+        if self.is_held and self.size + len(data) <= MAX_INLINE_BYTES:
+            self.size += len(data)
+        else:
+            self.spill()
+            self._store(data)
+        self._track_output(data)
+
+    def _store(self, data: bytes) -> None:
+        """Append bytes to the segments. They count towards the size even if the disk has no room for them."""
         view = memoryview(data)
         while view:
             try:
@@ -220,7 +249,7 @@ class SpoolOutput:
                 if self._make_room(error):
                     continue
                 written = len(view)
-            self._track_output(bytes(view[:written]))
+            self.size += written
             view = view[written:]
 
     def add_note(self, text: str) -> None:
@@ -237,7 +266,8 @@ class SpoolOutput:
         return b"" if self._marks is None else self._marks.encode()
 
     def close(self) -> None:
-        self.append(b"", last=True)
+        if self.mask is not None:
+            self.append(b"", last=True)
         self._close_segment()
         if self.copy is not None:
             self.copy.close()
@@ -266,7 +296,7 @@ class SpoolOutput:
     def _move(self, pipe: int, limit: int) -> int:
         """Move bytes from `pipe` into the spool, and return how many."""
         try:
-            if self.mask is not None or not self._can_splice:
+            if self.is_held or self.mask is not None or not self._can_splice:
                 data = os.read(pipe, limit)
                 self.append(data)
                 return len(data)
@@ -282,10 +312,11 @@ class SpoolOutput:
                 return 0
             # The bytes can't be stored, but must leave the pipe, or the job would block.
             data = os.read(pipe, limit)
-            self._track_output(data)
-            return len(data)
-        self._track_output(os.pread(self._fd, moved, self.size - self._segment_start))
-        return moved
+        else:
+            data = os.pread(self._fd, moved, self.size - self._segment_start)
+        self.size += len(data)
+        self._track_output(data)
+        return len(data)
 
     def _open_segment(self) -> int:
         """Return the descriptor of the segment for the next byte. Begin a new segment if the current one is full."""
@@ -328,12 +359,11 @@ class SpoolOutput:
         return f"{self._directory}/{start}"
 
     def _track_output(self, data: bytes) -> None:
-        """Update the size, the hash, the line times, the tail and the copy with new output."""
+        """Update the hash, the line times, the tail and the copy with new output."""
         if not data:
             return
         if self._marks is not None:
             self._marks.add(self._at_line_start + data.count(b"\n", 0, -1), int(time.time()))
-        self.size += len(data)
         self._hash.update(data)
         self._at_line_start = data.endswith(b"\n")
         if self.copy is not None:
@@ -346,8 +376,8 @@ class SpoolOutput:
             data = Path(self._segment_path(start)).read_bytes()
             if start != self.size:
                 self._hash_is_complete = False
-                self.size = start
                 self.tail = b""
+            self.size = start + len(data)
             self._track_output(data)
         if self._segment_bytes > self.size - last:
             self._fd = os.open(self._segment_path(last), os.O_RDWR | os.O_CLOEXEC)

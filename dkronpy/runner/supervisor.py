@@ -37,6 +37,7 @@ from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
+_FIRST_READ_DELAY_SECONDS: Final = 0.03  # A job that has ended by then needs no file for a short output.
 _STOP_CHECK_INTERVAL_SECONDS: Final = 0.1
 _KILL_TIMEOUT_NS: Final = SECOND  # how long killed processes get to disappear
 _DISCARD_INTERVAL_SECONDS: Final = 0.1
@@ -112,8 +113,6 @@ class ProcessSupervisor:
         """Maps the pids of main processes, and of other processes that got a signal, to their executions."""
         self._reaped: list[tuple[LocalExecution, Exited]] = []
         """The executions whose main process has ended since the last `poll`."""
-        self._unwatched: list[LocalExecution] = []
-        """The executions whose pipe the next `poll` begins to watch. A very short job has closed its pipe by then."""
         self._limits = LimitWatcher(self._on_memory_exceeded)
         self._cgroup_root = find_claimed_cgroup()
         self._cgroup_prefix = f"run-{self._spool_id}-"
@@ -230,22 +229,23 @@ class ProcessSupervisor:
         now = time.time_ns()
         for execution, code in ended:  # a second pass, so that the usage includes every reaped process
             exited = Exited(execution.id, now, code, execution.usage)
-            self._read_rest(execution)
-            self._listener.on_exited(execution, exited)
-            self._reaped.append((execution, exited))
+            self._read_rest(execution, may_hold=True)
+            if execution.output.is_held and execution.pipe < 0 and execution.stopping is None:
+                execution.exited = exited  # It isn't journaled, because it would claim that the output is saved.
+                self._drain_and_finish(execution)
+            else:
+                execution.output.spill()
+                self._listener.on_exited(execution, exited)
+                self._reaped.append((execution, exited))
 
     def poll(self) -> None:
-        """Handle the processes that have ended, and begin to read the output of newly started processes."""
+        """Handle the processes that have ended."""
         self.reap()
         reaped = self._reaped
         self._reaped = []
         for execution, exited in reaped:
             execution.exited = exited
             self._on_main_exit(execution)
-        for execution in self._unwatched:
-            if execution.pipe >= 0:
-                self._readers.add(execution.pipe, self._on_readable, execution)
-        self._unwatched.clear()
 
     def _mark(self, execution: LocalExecution) -> str:
         """Return the value of the environment variable that identifies the execution's processes."""
@@ -277,7 +277,11 @@ class ProcessSupervisor:
         if execution.accepted.output_file:
             self._with_output_file.add(execution)
             self._acquire_lease(execution)
-        self._unwatched.append(execution)
+        self._loop.call_later(_FIRST_READ_DELAY_SECONDS, self._begin_reading, execution)
+
+    def _begin_reading(self, execution: LocalExecution) -> None:
+        if execution.pipe >= 0:
+            self._readers.add(execution.pipe, self._on_readable, execution)
 
     def _watch(self, execution: LocalExecution) -> None:
         self._watch_output(execution)
@@ -317,16 +321,16 @@ class ProcessSupervisor:
                 copy.release_lease()
                 self._loop.call_later(_FIRST_LEASE_DELAY_SECONDS, self._acquire_lease, execution)
 
-    def _read_rest(self, execution: LocalExecution) -> None:
+    def _read_rest(self, execution: LocalExecution, *, may_hold: bool = False) -> None:
         """Read what an ended process has left in the pipe. Masking takes time, so it continues as trailing output."""
-        self._read_pipe(execution, whole=execution.output.mask is None)
+        self._read_pipe(execution, whole=execution.output.mask is None, may_hold=may_hold)
 
-    def _read_pipe(self, execution: LocalExecution, *, whole: bool) -> None:
+    def _read_pipe(self, execution: LocalExecution, *, whole: bool, may_hold: bool = False) -> None:
         """Read a piece of what is in the pipe now, or the whole. Close the pipe if no process has it open any more."""
         if (pipe := execution.pipe) < 0:
             return
         limit = fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ) if whole else execution.output.piece_bytes
-        if not execution.output.drain(pipe, limit):
+        if not execution.output.drain(pipe, limit, may_hold=may_hold):
             self._drop_pipe(execution)
 
     def _drop_pipe(self, execution: LocalExecution) -> None:

@@ -120,7 +120,10 @@ class ExecutionReporter:
         if len(self._parts_in_flight) >= MAX_PARTS_IN_FLIGHT:
             self._output_queue[key] = None
             return
-        start, data = self.runner().read(key, execution.sent, OUTPUT_PART_BYTES)
+        if execution.ended is not None and execution.ended.tail:  # A short output may have no file.
+            start, data = execution.sent, execution.ended.tail[execution.sent :]
+        else:
+            start, data = self.runner().read(key, execution.sent, OUTPUT_PART_BYTES)
         if data:
             execution.sent = start + len(data)
             self._parts_in_flight.add(key)

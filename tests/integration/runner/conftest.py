@@ -96,12 +96,12 @@ class Agent:
                 await self._heard.wait()
 
     def output(self, key: ExecutionKey) -> bytes:
-        """Return an execution's output from the spool, which must have no gap."""
+        """Return an execution's output from its files, which must have no gap, or else from its result."""
         start, data = self.runner.read(key, 0, 1 << 30)
         while True:
             at, more = self.runner.read(key, start + len(data), 1 << 30)
             if not more:
-                return data
+                return data or next((ended.tail for ended in reversed(self.heard(ExecutionEnded, key))), b"")
             assert at == start + len(data)
             data += more
 
