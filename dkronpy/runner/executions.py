@@ -8,8 +8,10 @@ import asyncio
 import logging
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
@@ -43,6 +45,8 @@ log = logging.getLogger(__name__)
 
 _ACKNOWLEDGED_RETENTION_NS: Final = HOUR  # For this long, an acknowledged execution can't start again.
 _OUTPUT_EVENT_INTERVAL_SECONDS: Final = 0.25
+_MAX_CACHED_OPTIONS: Final = 12_000  # The runner keeps the parsed options of this many jobs.
+_MAX_CACHED_OPTIONS_BYTES: Final = 1000  # Longer options are parsed for each run.
 _MAX_JOURNALED_OUTPUT_BYTES: Final = 16 << 20  # In total. A new agent gets all of it in one message.
 
 
@@ -59,8 +63,10 @@ class ExecutionManager(ExecutionListener):
         self._pending_records: list[JournalRecord] = []
         self._acknowledged = journal.AcknowledgedExecutions(_ACKNOWLEDGED_RETENTION_NS)
         self._executions: dict[str, LocalExecution] = {}
-        self._in_earlier_runners: dict[str, ExecutionKey] = {}
+        self._in_earlier_runners: set[str] = set()
         """The executions that earlier, still living runners had when this runner started."""
+        self._with_directory: set[ExecutionKey] = set()
+        """The executions of this runner and of those whose directories must not be pruned."""
         self._with_new_output: dict[LocalExecution, float] = {}
         """The executions whose output the agent has yet to hear of, and from when on it may."""
         self._output_timer: asyncio.TimerHandle | None = None
@@ -77,8 +83,11 @@ class ExecutionManager(ExecutionListener):
         self._http = HttpJobClient()
         for records in takeover.earlier_runners.values():
             remaining = find_unacknowledged(records, self._acknowledged)
-            self._in_earlier_runners |= {name: execution.accepted.key for name, execution in remaining.items()}
+            self._in_earlier_runners.update(remaining)
+            self._with_directory.update(each.accepted.key for each in remaining.values() if each.accepted.directory)
+            records.clear()  # `takeover` lives as long as the runner
         self._recover(takeover.records, death_cause)
+        takeover.records.clear()
 
     @property
     def unacknowledged(self) -> Collection[LocalExecution]:
@@ -110,7 +119,7 @@ class ExecutionManager(ExecutionListener):
                     self._emit(ended)
             elif name in self._in_earlier_runners:
                 rejected.append((dispatch.key, "an earlier runner has started it already"))
-            elif (state := self._acknowledged.find_state(name)) is not None:
+            elif (state := self._acknowledged.find_state(name, dispatch.group)) is not None:
                 rejected.append((dispatch.key, ALREADY_STARTED_REASON))
                 self._emit(ExecutionEnded(dispatch.key, state, None, time.time_ns(), error=RECALLED_ERROR))
             else:
@@ -127,6 +136,7 @@ class ExecutionManager(ExecutionListener):
                 self._executions.pop(name, None)
             reason = f"the spool {self._spool.path} {UNWRITABLE_REASON}: {error.strerror or error}"
             return rejected + [(execution.key, reason) for execution in accepted.values()]
+        self._with_directory.update(each.key for each in accepted.values() if each.accepted.directory)
         self._queue.add(accepted.values())
         return rejected
 
@@ -152,11 +162,13 @@ class ExecutionManager(ExecutionListener):
         known = filter(None, map(self._executions.get, map(spool_name, keys)))
         done = [execution for execution in known if execution.finished is not None]
         now = time.time_ns()
-        self._acknowledged.add({each.id: each.finished.ended.state for each in done if each.finished is not None}, now)
-        self._record(journal.Acked(now, [execution.id for execution in done]))
+        states = {each.id: each.finished.ended.state for each in done if each.finished is not None}
+        self._acknowledged.add(states, now, max((each.key[1] for each in done), default=0))
+        self._record(journal.Acked(now, list(states)))
         self.flush_journal()
         for execution in done:
             del self._executions[execution.id]
+            self._with_directory.discard(execution.key)
             if execution.output.is_held:
                 self._journaled_output_bytes -= execution.output.size
             else:
@@ -260,6 +272,7 @@ class ExecutionManager(ExecutionListener):
         kept_data = data if output.mask is not None or any(result) or is_trial(execution.key[0]) else ""
         kept_tail = output.tail if output.is_held else b""
         execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=kept_tail, data=kept_data))
+        execution.http_task = None
         self._record(execution.finished)
         if has_files:
             self.flush_journal()  # or a crash would lose the result with its file
@@ -286,8 +299,7 @@ class ExecutionManager(ExecutionListener):
             self._loop.run_in_executor(None, self._directories.remove_with_job, execution.key)
         elif self._directories.remove_if_empty(execution.key):
             job = execution.key[0]
-            keys = [*self._in_earlier_runners.values(), *(other.key for other in self._executions.values())]
-            in_use = {self._directories.execution_path(key).name for key in keys if key[0] == job}
+            in_use = {self._directories.execution_path(key).name for key in self._with_directory if key[0] == job}
             self._loop.run_in_executor(None, self._directories.prune, job, in_use)
         return data_and_problem
 
@@ -296,7 +308,7 @@ class ExecutionManager(ExecutionListener):
         encrypted_secrets = b""
         hosted = False
         try:
-            dispatch, config = fill_in_secrets(dispatch, parse_executor_config(dispatch.executor, dispatch.config))
+            dispatch, config = fill_in_secrets(dispatch, _parse_options(dispatch))
             if isinstance(config, HostedConfig):
                 hosted = True
                 dispatch, config = build_executor_command(dispatch, config)
@@ -419,12 +431,13 @@ class ExecutionManager(ExecutionListener):
         pending = find_unacknowledged(records, self._acknowledged)
         self._record(journal.Opened(self._boot_id, time.time_ns()))
         # Delete output that was acknowledged but not yet deleted when the runner crashed.
-        for name in set(self._spool.list_outputs()) - pending.keys() - self._in_earlier_runners.keys():
+        for name in set(self._spool.list_outputs()) - pending.keys() - self._in_earlier_runners:
             self._spool.resume_output(name).remove()
         for name, replayed in pending.items():
             self._executions[name] = LocalExecution.resume(replayed, self._spool.resume_output(name))
+        self._with_directory.update(each.key for each in self.unacknowledged if each.accepted.directory)
         unfinished = {name for name, execution in self._executions.items() if execution.finished is None}
-        in_use = unfinished | self._in_earlier_runners.keys()
+        in_use = unfinished | self._in_earlier_runners
         self._files.remove_all_except(in_use)
         self.supervisor.remove_cgroups_except(in_use)
         for execution in self._executions.values():
@@ -446,6 +459,19 @@ class ExecutionManager(ExecutionListener):
                 self.on_finished(execution, ExecutionState.LOST, error=error)
         self.supervisor.poll()
         self.flush_journal()
+
+
+def _parse_options(dispatch: Dispatch) -> ShellConfig | HttpConfig | HostedConfig:
+    """Parse a job's options, or reuse the result of an earlier run. Raises ExecutorConfigError."""
+    encoded = msgspec.msgpack.encode(dispatch.config)
+    if len(encoded) > _MAX_CACHED_OPTIONS_BYTES:
+        return parse_executor_config(dispatch.executor, dispatch.config)
+    return _parse_encoded_options(dispatch.executor, encoded)
+
+
+@lru_cache(_MAX_CACHED_OPTIONS)
+def _parse_encoded_options(executor: str, encoded: bytes) -> ShellConfig | HttpConfig | HostedConfig:
+    return parse_executor_config(executor, msgspec.msgpack.decode(encoded))
 
 
 def _find_common_cause(execution: LocalExecution, error: str) -> str:

@@ -15,9 +15,10 @@ import errno
 import logging
 import math
 import os
+import struct
 import zlib
 from array import array
-from bisect import bisect_left
+from bisect import bisect_left, insort
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -36,7 +37,8 @@ log = logging.getLogger(__name__)
 _FILE_HEADER: Final = b"dkron-runner 1\n\0"
 _ALLOCATION_STEP_BYTES: Final = 1 << 20
 _MIN_COMPACTION_BYTES: Final = 4 << 20  # smaller journals aren't worth compacting
-_FRAME_HEADER_BYTES: Final = 8
+_FRAME_HEADER: Final = struct.Struct(">II")
+_FINGERPRINTS_PER_BATCH: Final = 1 << 15
 _STATE_MASKS: Final = {
     ExecutionState.SUCCESS: 1,
     ExecutionState.FAILED: 2,
@@ -49,6 +51,9 @@ RESERVED_BYTES_PER_EXECUTION: Final = 4096
 """The space for the records that follow an `Accepted`: enough for a key and two errors of `MAX_ERROR_CHARS`."""
 
 MAX_ERROR_CHARS: Final = 300
+
+ANY_GROUP: Final = (1 << 63) - 1
+"""The highest `group` that an execution can have."""
 
 
 class Opened(msgspec.Struct, frozen=True, tag="opened", array_like=True):
@@ -138,6 +143,8 @@ class AckedFingerprints(msgspec.Struct, frozen=True, tag="remembered", array_lik
 
     newest: TimeNs
     prints: bytes
+    last_group: int = ANY_GROUP
+    """None of these executions has a higher `group`."""
 
 
 JournalRecord: TypeAlias = Opened | Accepted | Spawned | Stopping | Exited | Finished | Acked | AckedFingerprints
@@ -178,10 +185,11 @@ class Journal:
             for record, length in _scan(file, self._path):
                 self._end += length
                 yield record
-        rest = os.pread(self._fd, self._allocated - self._end, self._end)
-        if rest.strip(b"\0"):  # clear it, or it could be read as records after a later append
-            log.warning("the journal was cut short at byte %d of %d", self._end, self._allocated)
-            _write_all(self._fd, bytes(len(rest)), self._end)
+        for position in range(self._end, self._allocated, _ALLOCATION_STEP_BYTES):
+            rest = os.pread(self._fd, _ALLOCATION_STEP_BYTES, position)
+            if rest != (zeros := bytes(len(rest))):  # clear it, or it could be read as records after a later append
+                log.warning("the journal was cut short at byte %d of %d", self._end, self._allocated)
+                _write_all(self._fd, zeros, position)
 
     def append(self, records: Iterable[JournalRecord], *, room: int = 0) -> None:
         """Append `records` and reserve `room` bytes for later ones. Raises: OSError, and then appends nothing."""
@@ -196,7 +204,7 @@ class Journal:
     def reserve(self, room: int) -> None:
         """Make sure that the file has `room` bytes for further records. Raises: OSError."""
         if self._end + room > self._allocated:
-            allocated = math.ceil((self._end + room) / _ALLOCATION_STEP_BYTES) * _ALLOCATION_STEP_BYTES
+            allocated = _round_up(self._end + room)
             _allocate(self._fd, self._allocated, allocated - self._allocated)
             self._allocated = allocated
 
@@ -234,14 +242,16 @@ class Journal:
 
     def compact(self, records: Iterable[JournalRecord], room: int) -> None:
         """Replace the journal with `records`. If that fails, keep it, and try again at twice the size."""
-        data = _FILE_HEADER + b"".join(map(_encode_frame, records))
         path = self._path.with_suffix(".new")
         fd = None
         try:
             fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-            allocated = math.ceil((len(data) + room) / _ALLOCATION_STEP_BYTES) * _ALLOCATION_STEP_BYTES
-            _allocate(fd, 0, allocated)
-            _write_all(fd, data, 0)
+            with open(fd, "wb", _ALLOCATION_STEP_BYTES, closefd=False) as file:
+                file.write(_FILE_HEADER)
+                file.writelines(map(_encode_frame, records))
+                end = file.tell()
+            allocated = _round_up(end + room + 1)
+            _allocate(fd, end, allocated - end)
             os.fsync(fd)
             path.rename(self._path)
         except OSError as error:
@@ -253,10 +263,10 @@ class Journal:
             return
         os.close(self._fd)
         self._fd = fd
-        self._end = len(data)
+        self._end = end
         self._synced_count = self._append_count
         self._allocated = allocated
-        self._compact_at = max(_MIN_COMPACTION_BYTES, 2 * len(data))
+        self._compact_at = max(_MIN_COMPACTION_BYTES, 2 * end)
         sync_directory(self._path.parent)
 
     def close(self) -> None:
@@ -277,52 +287,65 @@ class AcknowledgedExecutions:
 
     An execution's fingerprint is the first 64 bits of its id, which is a hash. With a million remembered, one in 10^13
     new executions is mistaken for a known one. The state is a second entry, the fingerprint XOR a mask for that state,
-    so that older releases still find the plain fingerprint."""
+    so that older releases still find the plain fingerprint.
+
+    The `group` of a new execution is its time, and so higher than that of nearly all known ones. Only the batches that
+    reach up to it are searched, however many there are."""
 
     def __init__(self, keep: DurationNs) -> None:
         self._retention = keep
         self._recent: set[int] = set()
         self._newest = 0
-        self._batches: list[tuple[int, array[int]]] = []
+        self._last_group = 0
+        self._batches: list[AckedFingerprints] = []
+        """They are sorted by `last_group`."""
 
-    def add(self, states: Mapping[str, ExecutionState], at: TimeNs) -> None:
+    def add(self, states: Mapping[str, ExecutionState], at: TimeNs, last_group: int = ANY_GROUP) -> None:
         """Remember the final states of the executions with these ids, and forget expired executions."""
         for name, state in states.items():
             fingerprint = _fingerprint(name)
             self._recent.update((fingerprint, fingerprint ^ _STATE_MASKS.get(state, 0)))
         self._newest = max(self._newest, at)
+        self._last_group = max(self._last_group, last_group)
         # A sorted array needs far less memory than a set, and expires as a whole.
-        if len(self._recent) >= 1 << 16:
-            self._batches.append((self._newest, array("Q", sorted(self._recent))))
+        if len(self._recent) >= _FINGERPRINTS_PER_BATCH:
+            self.restore(self._pack_recent())
             self._recent = set()
-        self._batches = [(newest, batch) for newest, batch in self._batches if newest > at - self._retention]
+            self._last_group = 0
+        self._batches = [batch for batch in self._batches if batch.newest > at - self._retention]
 
     def restore(self, record: AckedFingerprints) -> None:
         """Load what `records` returned."""
-        self._batches.append((record.newest, array("Q", record.prints)))
+        if record not in self._batches:  # Merged journals may have the same batches.
+            insort(self._batches, record, key=lambda batch: batch.last_group)
 
     def records(self) -> Iterator[AckedFingerprints]:
         """Yield everything in memory, for `Journal.compact`."""
-        for newest, batch in self._batches:
-            yield AckedFingerprints(newest, batch.tobytes())
+        yield from self._batches
         if self._recent:
-            yield AckedFingerprints(self._newest, array("Q", sorted(self._recent)).tobytes())
+            yield self._pack_recent()
 
-    def find_state(self, name: str) -> ExecutionState | None:
+    def _pack_recent(self) -> AckedFingerprints:
+        return AckedFingerprints(self._newest, array("Q", sorted(self._recent)).tobytes(), self._last_group)
+
+    def find_state(self, name: str, group: int = 0) -> ExecutionState | None:
         """Return an execution's final state: `lost` if only its id is remembered, and None if it is unknown."""
         fingerprint = _fingerprint(name)
-        if not self._has(fingerprint):
+        if not self._has(fingerprint, group):
             return None
         return next(
-            (state for state, bits in _STATE_MASKS.items() if self._has(fingerprint ^ bits)), ExecutionState.LOST
+            (state for state, bits in _STATE_MASKS.items() if self._has(fingerprint ^ bits, group)), ExecutionState.LOST
         )
 
-    def _has(self, fingerprint: int) -> bool:
+    def _has(self, fingerprint: int, group: int) -> bool:
         if fingerprint in self._recent:
             return True
-        for _, batch in self._batches:
-            position = bisect_left(batch, fingerprint)
-            if position < len(batch) and batch[position] == fingerprint:
+        for batch in reversed(self._batches):
+            if batch.last_group < group:
+                break
+            fingerprints = memoryview(batch.prints).cast("Q")
+            position = bisect_left(fingerprints, fingerprint)
+            if position < len(fingerprints) and fingerprints[position] == fingerprint:
                 return True
         return False
 
@@ -335,21 +358,24 @@ def _scan(file: BinaryIO, path: Path) -> Iterator[tuple[JournalRecord, int]]:
     """Yield the records from the file's position on, with their lengths, up to the first incomplete record."""
     size = os.fstat(file.fileno()).st_size
     while True:
-        frame = file.read(_FRAME_HEADER_BYTES)
-        length = int.from_bytes(frame[:4], "big")
+        length, checksum = _FRAME_HEADER.unpack(file.read(_FRAME_HEADER.size).ljust(_FRAME_HEADER.size, b"\0"))
         payload = file.read(length) if length <= size else b""
-        if not length or len(payload) < length or zlib.crc32(payload) != int.from_bytes(frame[4:], "big"):
+        if not length or len(payload) < length or zlib.crc32(payload) != checksum:
             return
         try:
             record = _decoder.decode(payload)
         except msgspec.DecodeError as error:
             raise ValueError(f"{path} was written by a newer release: {error}") from error
-        yield record, _FRAME_HEADER_BYTES + length
+        yield record, _FRAME_HEADER.size + length
 
 
 def _encode_frame(record: JournalRecord) -> bytes:
     payload = _encoder.encode(record)
-    return len(payload).to_bytes(4, "big") + zlib.crc32(payload).to_bytes(4, "big") + payload
+    return _FRAME_HEADER.pack(len(payload), zlib.crc32(payload)) + payload
+
+
+def _round_up(size: int) -> int:
+    return math.ceil(size / _ALLOCATION_STEP_BYTES) * _ALLOCATION_STEP_BYTES
 
 
 def _allocate(fd: int, position: int, length: int) -> None:

@@ -26,7 +26,8 @@ from dkronpy.runner.system.users import JobUser
 from dkronpy.runner.takeover import ReplayedExecution
 
 
-@dataclass(eq=False, repr=False)  # asyncio logs the arguments of a failed callback, and a dispatch holds secrets.
+# There is no repr, because asyncio logs the arguments of a failed callback, and a dispatch holds secrets.
+@dataclass(eq=False, repr=False, slots=True)
 class LocalExecution:
     """An execution on this node, from its dispatch by the leader until the leader has stored its result. `accepted`,
     `spawned`, `stopping`, `exited` and `finished` are its records in the runner's journal."""

@@ -46,6 +46,8 @@ class Runner:
         self._events: list[ExecutionEvent] = []
         self._flush_timer: asyncio.TimerHandle | None = None
         self._flushed_at = 0.0
+        self._has_result = False
+        """Whether `_events` has an `ExecutionEnded`."""
         self._start_tasks: set[asyncio.Task[None]] = set()
         self._slot = takeover.slot
         self._listener: asyncio.Server | None = None
@@ -177,20 +179,20 @@ class Runner:
     def _emit(self, event: ExecutionEvent) -> None:
         """Queue an event for the next batch. A result is sent at once, unless a batch has just been sent."""
         self._events.append(event)
-        now = self._loop.time()
-        due = now + _MAX_EVENT_DELAY_SECONDS
-        if isinstance(event, ExecutionEnded):
-            due = max(now, self._flushed_at + _MAX_RESULT_DELAY_SECONDS)
-        if self._flush_timer is None or due < self._flush_timer.when():
+        if isinstance(event, ExecutionEnded) and not self._has_result:
+            self._has_result = True
             if self._flush_timer is not None:
                 self._flush_timer.cancel()
-            self._flush_timer = self._loop.call_at(due, self._flush)
+            self._flush_timer = self._loop.call_at(self._flushed_at + _MAX_RESULT_DELAY_SECONDS, self._flush)
+        elif self._flush_timer is None:
+            self._flush_timer = self._loop.call_later(_MAX_EVENT_DELAY_SECONDS, self._flush)
 
     def _flush(self) -> None:
         if self._flush_timer is not None:
             self._flush_timer.cancel()
             self._flush_timer = None
         self._flushed_at = self._loop.time()
+        self._has_result = False
         events = self._events
         self._events = []
         if not events:

@@ -6,17 +6,17 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
+from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
-from itertools import islice
 from pathlib import Path
 
 import msgspec
 
 from dkronpy.cluster.node.execution_report import ExecutionReport
-from dkronpy.cluster.node.limits import check_limits, limit_parent_variables
+from dkronpy.cluster.node.limits import check_limits, limit_parent_variables, needs_inspection
 from dkronpy.cluster.node.reporter import ExecutionReporter
-from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
+from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch, DispatchRejected, ExecutionEnded, ExecutionKey
 from dkronpy.core.model.runs.common_cause import find_common_cause
 from dkronpy.core.model.runs.execution import ExecutionState
@@ -45,19 +45,22 @@ class DispatchQueue:
     def __post_init__(self) -> None:
         self._checks: dict[ExecutionKey, asyncio.Task[None]] = {}
         """The dispatches that are being checked against the limits."""
-        self._queue: dict[ExecutionKey, Dispatch] = {}
+        self._queue: OrderedDict[ExecutionKey, Dispatch] = OrderedDict()
         self._wake = asyncio.Event()
 
     def add(self, dispatch: Dispatch, limits: NodeLimits) -> None:
-        """Queue a dispatch once the limits allow it. The check may be slow, so it runs as a task of its own."""
-        if limits == NO_LIMITS:
-            self._enqueue(dispatch)
+        """Queue a dispatch once the limits allow it. An inspection may be slow, so it is a task of its own."""
+        if not needs_inspection(dispatch, limits):
+            self._enqueue(dispatch, limits.executor_refusal(dispatch.executor))
         elif dispatch.key not in self._checks:
             self._checks[dispatch.key] = asyncio.create_task(self._check(dispatch, limits), name="a dispatch's check")
 
-    def _enqueue(self, dispatch: Dispatch) -> None:
-        self._queue[dispatch.key] = dispatch
-        self._wake.set()
+    def _enqueue(self, dispatch: Dispatch, refusal: str) -> None:
+        if refusal:
+            self._fail(dispatch.key, f"node {self._node_name} refuses this run: its {refusal}", refused=True)
+        else:
+            self._queue[dispatch.key] = dispatch
+            self._wake.set()
 
     def clear(self) -> None:
         while self._checks:
@@ -76,10 +79,7 @@ class DispatchQueue:
     async def _check(self, dispatch: Dispatch, limits: NodeLimits) -> None:
         reason = await check_limits(dispatch, limits)
         del self._checks[dispatch.key]
-        if reason:
-            self._fail(dispatch.key, f"node {self._node_name} refuses this run: its {reason}", refused=True)
-        else:
-            self._enqueue(limit_parent_variables(dispatch, limits))
+        self._enqueue(dispatch if reason else limit_parent_variables(dispatch, limits), reason)
 
     async def run(self) -> None:
         """Hand queued dispatches to the runner, until cancelled. Raises ConnectionError."""
@@ -87,16 +87,16 @@ class DispatchQueue:
             while not self._queue:
                 self._wake.clear()
                 await self._wake.wait()
-            dispatches = [self._queue.pop(key) for key in list(islice(self._queue, MAX_DISPATCHES_PER_BATCH))]
+            count = min(len(self._queue), MAX_DISPATCHES_PER_BATCH)
+            dispatches = dict(self._queue.popitem(last=False) for _ in range(count))
             if not self._has_lease():
                 log.warning("can't start %d orders: the start lease has expired", len(dispatches))
-                for dispatch in dispatches:
-                    self._reporter.send(DispatchRejected(dispatch.key, "the start lease has expired", again=True))
+                for key in dispatches:
+                    self._reporter.send(DispatchRejected(key, "the start lease has expired", again=True))
                 continue
-            for dispatch in dispatches:
-                report = ExecutionReport(ends_with_agent=_ends_with_agent(dispatch))
-                self._reporter.executions.setdefault(dispatch.key, report)
-            rejected = await self._reporter.runner().start(list(map(self._with_trigger_dir, dispatches)))
+            for key, dispatch in dispatches.items():
+                self._reporter.executions.setdefault(key, ExecutionReport(ends_with_agent=_ends_with_agent(dispatch)))
+            rejected = await self._reporter.runner().start(list(map(self._with_trigger_dir, dispatches.values())))
             for key, reason in rejected.items():
                 if reason != ALREADY_STARTED_REASON:
                     self._fail(key, reason, unable=UNWRITABLE_REASON in reason)

@@ -42,6 +42,11 @@ def why_forbidden(dispatch: Dispatch, limits: NodeLimits) -> str:
     return "" if limits.commands is None else _why_command_forbidden(dispatch, config, limits)
 
 
+def needs_inspection(dispatch: Dispatch, limits: NodeLimits) -> bool:
+    """Whether the limits concern more of the dispatch than the name of its executor."""
+    return dispatch.executor == SHELL_DESCRIPTION.name and (limits.users is not None or limits.commands is not None)
+
+
 async def check_limits(dispatch: Dispatch, limits: NodeLimits) -> str:
     """Run `why_forbidden` in a thread. Threads are per user, so a hanging look-up only delays that user's runs."""
     try:

@@ -6,6 +6,7 @@ history, this module acknowledges the execution to the runner, which then delete
 from __future__ import annotations
 
 import asyncio
+from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
@@ -38,9 +39,9 @@ class ExecutionReporter:
         self._has_session = has_session
         self.executions: dict[ExecutionKey, ExecutionReport] = {}
         self._parts_in_flight: set[ExecutionKey] = set()
-        self._output_queue: dict[ExecutionKey, None] = {}
+        self._output_queue: OrderedDict[ExecutionKey, None] = OrderedDict()
         """The executions that wait to send their next part, as an ordered set."""
-        self._backlog: dict[ExecutionKey, None] = {}
+        self._backlog: deque[ExecutionKey] = deque()
         self._backlog_in_flight: dict[ExecutionKey, int] = {}
         """The size of each result of the backlog that was sent, but is not stored yet."""
         self._backlog_bytes_in_flight = 0
@@ -69,7 +70,7 @@ class ExecutionReporter:
         self._backlog_output_budget = MAX_BACKLOG_OUTPUT_BYTES
         for execution in self.executions.values():
             execution.sent = execution.stored
-        self._backlog = {key: None for key, execution in self.executions.items() if execution.ended is not None}
+        self._backlog = deque(key for key, execution in self.executions.items() if execution.ended is not None)
         self._send_backlog()
 
     def resend_output(self) -> None:
@@ -78,8 +79,7 @@ class ExecutionReporter:
 
     def _send_backlog(self) -> None:
         while self._backlog and self._backlog_bytes_in_flight < MAX_BACKLOG_BYTES_IN_FLIGHT:
-            key = next(iter(self._backlog))
-            del self._backlog[key]
+            key = self._backlog.popleft()
             execution = self.executions.get(key)
             if execution is None or execution.ended is None:
                 continue
@@ -99,36 +99,37 @@ class ExecutionReporter:
             self.send(ExecutionStarted(key, execution.started))
 
     def on_event(self, event: ExecutionStarted | messages.OutputGrew | ExecutionEnded) -> None:
-        execution = self.executions.setdefault(event.key, ExecutionReport())
-        match event:
-            case ExecutionStarted(_, at):
-                execution.started = at
-                self.send(event)
-            case messages.OutputGrew(key, size):
-                execution.size = max(execution.size, size)
-                self._send_output(key, execution)
-            case ExecutionEnded(key):
-                execution.ended = event
-                execution.size = event.size
-                self.send(execution.take_result())
-                self._send_output(key, execution)
+        if (execution := self.executions.get(event.key)) is None:
+            execution = self.executions[event.key] = ExecutionReport()
+        if isinstance(event, ExecutionStarted):
+            execution.started = event.at
+            self.send(event)
+            return
+        if isinstance(event, ExecutionEnded):
+            execution.ended = event
+            execution.size = event.size
+            self.send(execution.take_result())
+        else:
+            execution.size = max(execution.size, event.size)
+        self._send_output(event.key, execution)
 
     def _send_output(self, key: ExecutionKey, execution: ExecutionReport) -> None:
         """Send the next part of the output, if the previous one is stored."""
-        if not self._has_session() or not execution.can_send:
+        if not execution.can_send or not self._has_session():
             return
         if len(self._parts_in_flight) >= MAX_PARTS_IN_FLIGHT:
             self._output_queue[key] = None
             return
-        if execution.ended is not None and execution.ended.tail:  # A short output may have no file.
-            start, data = execution.sent, execution.ended.tail[execution.sent :]
+        ended = execution.ended
+        if ended is not None and ended.tail and not ended.tail_start:  # A short output may have no file.
+            start, data = execution.sent, ended.tail[execution.sent :]
         else:
             start, data = self.runner().read(key, execution.sent, OUTPUT_PART_BYTES)
         if data:
             execution.sent = start + len(data)
             self._parts_in_flight.add(key)
             self.send(messages.OutputPart(key, start, data))
-        elif execution.ended is not None:
+        elif ended is not None:
             # The runner couldn't keep the rest, for example on a full disk. The result says so.
             execution.sent = execution.stored = execution.size
             self._acknowledge(key, execution)
@@ -138,11 +139,12 @@ class ExecutionReporter:
         if (execution := self.executions.get(key)) is not None:
             execution.stored = max(execution.stored, offset)
             execution.sent = max(execution.sent, execution.stored)
-            self._acknowledge(key, execution)
-            self._output_queue[key] = None
+            if execution.can_send:
+                self._output_queue[key] = None
+            else:
+                self._acknowledge(key, execution)
         while self._output_queue and len(self._parts_in_flight) < MAX_PARTS_IN_FLIGHT:
-            next_key = next(iter(self._output_queue))
-            del self._output_queue[next_key]
+            next_key, _ = self._output_queue.popitem(last=False)
             if (execution := self.executions.get(next_key)) is not None:
                 self._send_output(next_key, execution)
 

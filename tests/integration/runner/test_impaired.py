@@ -101,6 +101,7 @@ async def test_the_exception_that_ends_a_runner_is_in_the_error_of_the_lost_run(
     ended = await agent.end(order.key)
     assert ended.state is ExecutionState.LOST
     assert re.search(r"runner died.*ZeroDivisionError: fail-ending", ended.error)
+    assert ended.tail.startswith(b"fail-ending\n")
     assert not (agent.spool / "runner.died").exists()
 
 

@@ -40,16 +40,17 @@ def bugs() -> None:
     def fail_at(owner, name: str, word: str, text_of) -> None:
         original = getattr(owner, name)
 
-        def failing(*arguments):
+        def failing(*arguments, **options):
             if word in (text := text_of(*arguments)):
                 raise ZeroDivisionError(text.strip())
-            return original(*arguments)
+            return original(*arguments, **options)
 
         setattr(owner, name, failing)
 
     fail_at(executions, "parse_executor_config", "fail-reading", lambda _executor, config: config["command"])
     fail_at(shell, "build_argv", "fail-starting", lambda config, _dispatch: config.argv[-1])
     fail_at(executions.ExecutionManager, "on_exited", "fail-ending", lambda _self, run, _: run.output.tail.decode())
+    fail_at(executions.ExecutionManager, "on_finished", "fail-ending", lambda _self, run, *_: run.output.tail.decode())
 
 
 def refuse(numbers: list[int]) -> None:

@@ -290,3 +290,16 @@ def test_the_memory_knows_recent_executions_and_forgets_old_ones():
     memory.add({}, 1101)
     assert {memory.find_state(run) for run in first[::1000]} == {None}
     assert {run: memory.find_state(run) for run in later} == later
+
+
+def test_the_memory_finds_executions_in_any_order_of_their_groups():
+    memory = AcknowledgedExecutions(keep=100)
+    batches = [{spool_name(("job", group, n, "node")): group for n in range(17_000)} for group in (20, 30, 10)]
+    for batch in batches:
+        memory.add(dict.fromkeys(batch, ExecutionState.FAILED), 1000, max(batch.values()))
+    restored = AcknowledgedExecutions(keep=100)
+    for record in (*memory.records(), *memory.records()):
+        restored.restore(record)
+    assert list(restored.records()) == list(memory.records())
+    for batch in batches:
+        assert {restored.find_state(*run) for run in list(batch.items())[::1000]} == {ExecutionState.FAILED}

@@ -41,6 +41,35 @@ def whole(directory: Path, offset: int = 0) -> tuple[int, bytes]:
         data += more
 
 
+@pytest.mark.parametrize("ending", ["spill", "overflow"])
+def test_held_output_gets_its_file_later(directory: Path, ending: str):
+    output = SpoolOutput(directory)
+    output.hold()
+    output.append(data := b"x" * MAX_INLINE_BYTES)
+    assert (output.inline_data, directory.exists()) == (data, False)
+    if ending == "spill":
+        output.spill()
+        assert whole(directory) == (0, data)
+    output.append(b"y")
+    output.close()
+    assert whole(directory) == (0, data + b"y")
+    assert (output.size, output.sha256()) == (len(data) + 1, hashlib.sha256(data + b"y").hexdigest())
+
+
+@pytest.mark.parametrize("has_writer", [True, False])
+def test_only_the_bytes_of_a_pipe_without_writers_are_held(directory: Path, pipe: tuple[int, int], has_writer: bool):
+    reader, writer = pipe
+    output = SpoolOutput(directory)
+    os.write(writer, b"short")
+    if not has_writer:
+        os.close(writer)
+    assert output.drain(reader, may_hold=True) == has_writer
+    assert (output.inline_data, directory.exists()) == (b"short", has_writer)
+    output.close()
+    if has_writer:
+        os.close(writer)
+
+
 def test_no_files_without_output(directory: Path):
     output = SpoolOutput(directory)
     assert (output.size, output.inline_data, output.sha256()) == (0, b"", hashlib.sha256().hexdigest())

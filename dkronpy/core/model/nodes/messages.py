@@ -55,6 +55,8 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
 
     @property
     def secret_names(self) -> set[str]:
+        if not self.overrides and "{{" not in "".join(self.config.values()):
+            return set()  # the usual case, which the leader and the runner check for each run
         texts = options_with_secrets(self.executor, self.config).values()
         return {name for text in (*texts, *self.overrides.values()) if "{{" in text for name in find_secret_names(text)}
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import accumulate, pairwise
+from itertools import accumulate
 from typing import Final
 
 import msgspec
@@ -42,10 +42,12 @@ class OutputMarks:
 
     def encode(self) -> bytes:
         """Return the stored form, in which most marks take two bytes. It is empty if there are no lines."""
-        differences: list[int] = []
-        for (last_line, last_second), (line, second) in pairwise([(0, 0), *self.marks]):
-            differences += (line - last_line, second - last_second)
-        return msgspec.msgpack.encode([self.lines, self.step, *differences]) if self.lines else b""
+        numbers = [self.lines, self.step]
+        last_line = last_second = 0
+        for line, second in self.marks:
+            numbers += (line - last_line, second - last_second)
+            last_line, last_second = line, second
+        return msgspec.msgpack.encode(numbers) if self.lines else b""
 
     @classmethod
     def decode(cls, data: bytes) -> OutputMarks:

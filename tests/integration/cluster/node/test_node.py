@@ -250,8 +250,9 @@ async def test_a_session_begins_with_small_messages_however_much_the_node_has(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The channel ends if a message or all of them are too large, and the next session would begin in the same way."""
-    monkeypatch.setattr(node._client, "read", lambda key, offset, limit: (offset, bytes(limit)))
     keys = [order(group).key for group in range(3000)]
+    with_files = set(keys[2000:])  # The short outputs are only in their results.
+    monkeypatch.setattr(node._client, "read", lambda key, offset, limit: (offset, bytes(limit * (key in with_files))))
     for key in keys[:2000]:
         ended = ExecutionEnded(key, ExecutionState.SUCCESS, 1, 2, 0, size=8000, tail=bytes(8000))
         node._executions[key] = ExecutionReport(8000, started=1, ended=ended)

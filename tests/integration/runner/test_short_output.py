@@ -1,0 +1,69 @@
+"""A short output goes into the journal with its result, and needs no file."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections.abc import AsyncIterator
+
+import pytest
+
+from dkronpy.core.model.nodes.messages import Dispatch, OutputGrew
+from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.runner.protocol import RunnerStart
+from tests.integration.runner.conftest import Agent
+from tests.integration.runner.test_http import serve
+
+
+@pytest.fixture
+async def url() -> AsyncIterator[str]:
+    server, url = await serve()
+    yield url
+    await server.cleanup()
+
+
+def request(agent: Agent, url: str) -> Dispatch:
+    return agent.order(executor="http", method="GET", url=url)
+
+
+def has_files(agent: Agent) -> bool:
+    return bool(os.listdir(agent.spool / "out"))
+
+
+@pytest.mark.parametrize("executor", ["http", "shell"])
+async def test_a_short_output_has_no_file_and_outlives_runners(agent: Agent, url: str, executor: str):
+    while True:  # On a busy machine, a run may last long enough to get a file.
+        order = request(agent, f"{url}/code/200") if executor == "http" else agent.order("printf 'answer of /code/200'")
+        await agent.runner.start([order])
+        ended = await agent.end(order.key)
+        if not has_files(agent):
+            break
+        await agent.runner.ack([order.key])
+        assert len(agent.events) < 300, "every run gets a file"
+    assert ended.tail == b"answer of /code/200"
+    assert ended.sha256 == hashlib.sha256(ended.tail).hexdigest()
+    for _ in range(2):
+        await agent.kill_runner()
+        await agent.connect()
+        status = agent.status(order.key)
+        assert (status.ended, status.size) == (ended, ended.size)
+    assert not has_files(agent)
+
+
+async def test_the_beginning_of_a_slow_answer_can_be_read_and_outlives_the_runner(agent: Agent, url: str):
+    order = request(agent, f"{url}/slow")
+    await agent.runner.start([order])
+    await agent.until(lambda: agent.heard(OutputGrew, order.key))
+    assert agent.runner.read(order.key, 0, 100) == (0, b"begun\n")
+    await agent.kill_runner()
+    await agent.connect()
+    ended = await agent.end(order.key)
+    assert ended.state is ExecutionState.LOST
+    assert ended.tail.startswith(b"begun\ndkron: ")
+
+
+async def test_an_agent_of_an_older_release_finds_the_output_in_a_file(agent: Agent, url: str):
+    order = request(agent, f"{url}/code/200")
+    await agent.runner._own._call(RunnerStart(0, [order]))
+    ended = await agent.end(order.key)
+    assert agent.runner.read(order.key, 0, 100) == (0, ended.tail) == (0, b"answer of /code/200")
