@@ -445,7 +445,7 @@ async def test_on_a_full_disk_orders_are_rejected_and_the_runner_continues(small
     agent = Agent(small_disk / "spool")
     await agent.connect()
     try:
-        going = await agent.start(f"read wait < {fifo(agent)}; echo late; exit 6")
+        going = await agent.start(f"read wait < {fifo(agent)}; echo late; read wait < {fifo(agent, 'end')}; exit 6")
         filler = small_disk / "filler"
         fill(filler)
         many = [agent.order("true") for _ in range(260)]
@@ -453,6 +453,8 @@ async def test_on_a_full_disk_orders_are_rejected_and_the_runner_continues(small
         assert set(refused) == {spec.key for spec in many}
         assert all("No space left on device" in reason for reason in refused.values())
         release(agent)
+        await agent.until(lambda: agent.heard(OutputGrew, going))
+        release(agent, "end")
         ended = await agent.end(going)
         assert (ended.exit_code, ended.tail) == (6, b"late\n")
         assert "after byte 0" in ended.error
