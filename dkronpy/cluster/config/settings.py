@@ -598,6 +598,17 @@ SETTING_KEYS = {key.name: key for key in _describe_fields()}
 """Every key by its name in a file, in the order of the settings."""
 
 
+def has_default(settings: Settings, name: str) -> bool:
+    """Return whether the setting with this key has the value that it would get if it were not set."""
+    attribute = name.replace("-", "_")
+    field = Settings.model_fields[attribute]
+    return getattr(settings, attribute) == field.get_default(call_default_factory=True, validated_data=vars(settings))
+
+
+def is_secret(name: str) -> bool:
+    return not Settings.model_fields[name.replace("-", "_")].repr
+
+
 def diff_settings(old: Settings, new: Settings) -> tuple[frozenset[str], frozenset[str]]:
     """Return the keys whose values differ: those that a running node applies at once, and those that need a restart."""
     fields = {name: name.replace("-", "_") for name in SETTING_KEYS}
