@@ -17,7 +17,7 @@ from dkronpy.core.model.job import HashMethod, Job, parse_job
 from dkronpy.core.model.nodes.member import Member, has_zero_count, split_tag_count
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
-from dkronpy.core.model.references import unknown_channel_message
+from dkronpy.core.model.references import may_have_references, unknown_channel_message
 from dkronpy.core.options import executors
 from dkronpy.core.options.container_commands import command_warnings
 from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_marker_fields, restore_hidden_options
@@ -115,7 +115,7 @@ def validate_job(
         if not errors and not unchanged and job.dependency is None and _is_past(schedule, now):
             yield "schedule", f"{job.schedule!r} is in the past: write a future time"
         yield from _reference_errors(job, calendars, channels)
-        if secrets is not None:
+        if secrets is not None and may_have_references(job):
             used = find_job_secrets(job)
             yield from ((field, unknown_secret_message(name)) for field, name in used if name not in secrets)
         if job.parents:
@@ -124,6 +124,7 @@ def validate_job(
             yield from _outdated_server_errors(field, feature, members(), releases)
         if not errors:
             yield from _newer_day_errors(_schedule_texts(job), members, job.hash)
+        if not errors and job.blackouts:
             yield from _newer_day_errors(blackout_texts(job.blackouts), members)
         if job.processors and not restoring:
             changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
@@ -217,6 +218,8 @@ def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:
 
 def find_budget_errors(job: Job, old: Job | None = None, *, restoring: bool = False) -> list[tuple[str, str]]:
     """Return an error if the job's schedules and blackouts would take too long to search, unless `old` has the same."""
+    if not (job.schedules or job.blackouts or "=" in job.schedule):  # Only rules can be slow, and each has a "=".
+        return []
     texts = _schedule_texts(job) | blackout_texts(job.blackouts)
     if old is not None and texts == _schedule_texts(old) | blackout_texts(old.blackouts):
         return []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 from dataclasses import dataclass
 
 from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
@@ -19,8 +20,9 @@ from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.records import Epoch
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.util.garbage import freeze_and_enable_gc
 from dkronpy.util.tasks import start_critical_task
+
+_COLLECTION_DELAY_SECONDS = 1.0
 
 
 @dataclass(eq=False, repr=False)
@@ -60,25 +62,31 @@ class LeaderTerm:
         """Lead until `stop`. Raises LeadershipLostError, possibly in an exception group."""
         self._resources.metrics.started_leading(self._epoch.value.epoch)
         try:
-            while True:
-                self.leader = leader = await take_over(self._resources, self._epoch, self._correction)
-                if self._stopping:
-                    leader.stop()
-                async with asyncio.TaskGroup() as group:
-                    sessions = start_critical_task(group, self._keep_sessions(leader.sessions), "the nodes' sessions")
-                    await leader.run()
-                    sessions.cancel()
-                if self._stopping:
-                    return
-                # The leader has returned because its state has to be reloaded, for example after a clock jump.
-                self.leader = None
-                self._correction = ClockCorrection(self._resources, self._epoch, clock_set=leader.clock_set)
+            await self._lead()
+            while not self._stopping:
+                await self._lead()
         finally:
             self._resources.metrics.stopped_leading()
 
+    async def _lead(self) -> None:
+        """Load the scheduler state, and lead until `stop` or until it has to be reloaded, as after a clock jump."""
+        self.leader = leader = await take_over(self._resources, self._epoch, self._correction)
+        if self._stopping:
+            leader.stop()
+        try:
+            async with asyncio.TaskGroup() as group:
+                sessions = start_critical_task(group, self._keep_sessions(leader.sessions), "the nodes' sessions")
+                await leader.run()
+                sessions.cancel()
+        finally:
+            # The state can be huge, it has cycles, and the collector hardly ever looks at old objects by itself.
+            asyncio.get_running_loop().call_later(_COLLECTION_DELAY_SECONDS, gc.collect)
+        if not self._stopping:
+            self.leader = None
+            self._correction = ClockCorrection(self._resources, self._epoch, clock_set=leader.clock_set)
+
     async def _keep_sessions(self, sessions: NodeSessions) -> None:
         """Stay in session with every member that is alive."""
-        freeze_and_enable_gc()
         me = self._node.name
         members = self._resources.members
         tasks: dict[tuple[str, str], asyncio.Task[None]] = {}

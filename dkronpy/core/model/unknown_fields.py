@@ -67,11 +67,23 @@ def find_unknown_fields(record: type[Document], data: object, ignored: Collectio
     at the top level."""
     if not isinstance(data, dict):
         return []
+    if record is Job and _is_plain_job(data):
+        return []
     fields: _Object = expand_script(data) if record is Job else data
     names = inspect_record(record)[0]
     if not fields.keys() <= names:
         fields = {key: fields[key] for key in fields if key in names or key not in ignored}
     return list(islice(_check_object(record, fields, "", ()), MAX_REPORTED_FIELDS))
+
+
+def _is_plain_job(data: _Object) -> bool:
+    """A quick check for the usual job, which has no nested records, and only known fields and options."""
+    names, records = inspect_record(Job)
+    if not (data.keys() <= names and records.keys().isdisjoint(data)) or "processors" in data:
+        return False
+    executor = _find_executor(data.get("executor"))
+    config = data.get("executor_config")
+    return executor is not None and isinstance(config, dict) and config.keys() <= _executor_options(executor)
 
 
 def reject_synonyms(data: Mapping[str, object], known: Collection[str]) -> None:

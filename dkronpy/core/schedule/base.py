@@ -142,7 +142,7 @@ class ManualSchedule(BasicSchedule, frozen=True, gc=False):
 # ---- Schedules that combine or shift others.
 
 
-class ShiftedSchedule(msgspec.Struct, frozen=True):
+class ShiftedSchedule(msgspec.Struct, frozen=True, gc=False):
     """Delays each fire of ``schedule`` by ``shift``."""
 
     schedule: Schedule
@@ -175,14 +175,14 @@ class ShiftedSchedule(msgspec.Struct, frozen=True):
         return self.schedule.sources(fire - self.shift)
 
 
-class SchedulePart(msgspec.Struct, frozen=True):
+class SchedulePart(msgspec.Struct, frozen=True, gc=False):
     """One of several schedules, and the environment variables for its runs."""
 
     schedule: Schedule
     env: Mapping[str, str] = {}
 
 
-class CombinedSchedule(msgspec.Struct, frozen=True):
+class CombinedSchedule(msgspec.Struct, frozen=True, gc=False):
     """Fires whenever one of its parts does. Fires at the same time count as one. There is at least one part."""
 
     parts: tuple[SchedulePart, ...]

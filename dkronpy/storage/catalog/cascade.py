@@ -38,9 +38,10 @@ def plan_cascade(
     The caller must guard its commit with `Keys.dependency_marker`."""
     result = Cascade([], [])
     has_shared_record = False
+    deleted = OnDelete.DELETED  # Looking up a member of an enumeration is slow.
     for kind in mirror.keys.kinds.values():
         rule = rule_of(kind.life_cycle)
-        if rule is OnDelete.DELETED and (not kind.mirrored or name in mirror.table(kind)):
+        if rule is deleted and (not kind.mirrored or name in mirror.table(kind)):
             result.operations.append(Delete(kind.key(name)))
         elif isinstance(rule, DeletedWithLast):
             for id, record in mirror.table(kind).items():

@@ -36,6 +36,7 @@ MAX_DEPENDENTS = 500
 _MAX_PARTS_OF_DELETION = 15
 """A generous limit for the guards and operations that delete a job and the records with its name."""
 _EPHEMERAL_AUTHOR = "ephemeral"
+_RENAME_STAGES = tuple(RenameStage)
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +116,7 @@ class JobRecordWriter(Writer):
             now = self._now()
             job = _inherit_set(make(old), old)
             if old is None:
-                self._check_not_renaming(name, *RenameStage)
+                self._check_not_renaming(name, *_RENAME_STAGES)
             guards = [guard_unchanged(keys.job(name), current)]
             if old is not None:
                 if is_owned_by_directory(old, job.source, take):
