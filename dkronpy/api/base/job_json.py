@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final, NamedTuple
@@ -22,6 +23,7 @@ from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 from dkronpy.util.time_slices import cooperatively
 
 MAX_CACHED_JOBS: Final = 20_000
+_MAX_CACHED_TEXTS: Final = 200_000
 _MAX_CACHED_LISTS: Final = 16
 """For how many sets of roles the array of all jobs is cached."""
 _SEARCHED_OPTIONS: Final = ("command", "script", "env_file", "url")
@@ -126,22 +128,25 @@ class JobJsonCache:
 
     async def upcoming(self) -> list[tuple[int, str]]:
         """Return (next fire, job name) for each scheduled job, except shadows, whose fires start nothing."""
-        jobs = [stored for stored in self.jobs() if not stored.value.shadow]
+        jobs = [*self._mirror.jobs.values()]
         await self._mirror.compiler.compile_pending(stored.value for stored in jobs)
-        return [(next, stored.value.name) async for stored in cooperatively(jobs) if (next := self.next_fire(stored))]
+        real = (stored async for stored in cooperatively(jobs) if not stored.value.shadow)
+        return [(next, stored.value.name) async for stored in real if (next := self.next_fire(stored))]
 
     def jobs(self, visibility: Visibility | None = None) -> list[Versioned[Job]]:
         """Return all jobs, or those that are visible, sorted by name."""
         if self._names is None:
             self._names = sorted(self._mirror.jobs)
         jobs = self._mirror.jobs if visibility is None else visibility.jobs
-        return [jobs[name] for name in self._names if name in jobs]
+        return [*filter(None, map(jobs.get, self._names))]
 
     def search_text(self, job: Job) -> str:
         """Return the text in which a search finds the job, in lower case."""
         text = self._search_texts.get(job.name)
         if text is None:
-            text = self._search_texts[job.name] = _build_search_text(job)
+            text = _build_search_text(job)
+            if self._mirror.definitions.get(job.name) is job and len(self._search_texts) < _MAX_CACHED_TEXTS:
+                self._search_texts[job.name] = text
         return text
 
     async def array(self, jobs: Sequence[Versioned[Job]], visibility: Visibility | None = None) -> bytes:
@@ -203,8 +208,8 @@ class JobJsonCache:
                     for job in (change.old, change.new):
                         for parent in () if job is None else job.parents:
                             self._drop_json(parent)
-                    if change.old is None or change.new is None:
-                        self._names = None
+                    if self._names is not None and (change.old is None or change.new is None):
+                        _update_sorted(self._names, change.name, is_present=change.new is not None)
                 case "executors":  # their descriptions say which options are hidden
                     self._cached_jobs.clear()
                     self._search_texts.clear()
@@ -235,6 +240,13 @@ class JobJsonCache:
         cached = self._cached_jobs.get(name)
         if cached is not None:
             cached.body = None
+
+
+def _update_sorted(names: list[str], name: str, *, is_present: bool) -> None:
+    """Add or remove a name. Sorting a million names again would block the event loop for a second."""
+    index = bisect_left(names, name)
+    was_present = names[index : index + 1] == [name]
+    names[index : index + was_present] = [name] if is_present else []
 
 
 def _build_search_text(job: Job) -> str:

@@ -97,11 +97,10 @@ class JobFilters(msgspec.Struct):
         """Return the jobs that the caller may see and that match all filters, sorted by name."""
         jobs = context.jobs(request)
         for test in (*self._definition_tests(), *self._state_tests(context)):
-            jobs = [stored for stored in jobs if test(stored.value)]
+            jobs = [stored async for stored in cooperatively(jobs) if test(stored.value)]
         if words := set(self.search.lower().split()):
-            # The texts are fetched before other tasks get a turn, or their cache could keep that of a replaced job.
-            pairs = [(stored, context.job_json.search_text(stored.value)) for stored in jobs]
-            jobs = [stored async for stored, text in cooperatively(pairs) if all(word in text for word in words)]
+            texts = ((stored, context.job_json.search_text(stored.value)) for stored in jobs)
+            jobs = [stored async for stored, text in cooperatively(texts) if all(word in text for word in words)]
         return jobs
 
     def _definition_tests(self) -> Iterator[_Test]:

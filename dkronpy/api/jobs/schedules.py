@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import heapq
+import time
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Annotated, Final
@@ -180,6 +181,8 @@ def describe_schedule(job: Job) -> str:
 # ---- Finds the next fires of the jobs that are due soonest.
 
 MAX_UPCOMING_FIRES: Final = 30
+_SLOW_SEARCH_SECONDS: Final = 2.0
+_MAX_SHARE_OF_SLOW_SEARCHES: Final = 0.1
 _MAX_STALENESS_NS: Final = 1 * SECOND
 """How long the fires may be out of date after jobs have changed."""
 
@@ -195,6 +198,8 @@ class NextFires:
         self._found_at = 0
         self._version = -1
         self._search_task: asyncio.Task[None] | None = None
+        self._rest_until = 0.0
+        """The monotonic time before which no search begins, because the last one was slow."""
         self._overdue: tuple[int, str] | None = None
 
     @property
@@ -210,7 +215,8 @@ class NextFires:
         """Return the task that finds the fires. Starts a new one if the last result is out of date."""
         passed = bool(self._fires) and self._fires[0][0] <= now
         stale = self._job_json.version != self._version and now - self._found_at > _MAX_STALENESS_NS
-        if self._search_task is None or (self._search_task.done() and (passed or stale)):
+        is_rested = time.monotonic() >= self._rest_until
+        if self._search_task is None or (self._search_task.done() and (passed or stale) and is_rested):
             self._search_task = asyncio.create_task(self._find(self._job_json.version, now))
         return self._search_task
 
@@ -230,7 +236,10 @@ class NextFires:
         return max(now - self._overdue[0], 0)
 
     async def _find(self, version: int, now: TimeNs) -> None:
+        begun = time.monotonic()
         fires = await self._job_json.upcoming()
+        if (took := time.monotonic() - begun) > _SLOW_SEARCH_SECONDS:
+            self._rest_until = begun + took / _MAX_SHARE_OF_SLOW_SEARCHES
         if self._visibility is not None:
             jobs = self._visibility.jobs
             fires = [fire for fire in fires if fire[1] in jobs]

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
 
@@ -32,6 +32,7 @@ from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writing import JobError, guard_unchanged
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, StoreConflictError, StoreError, list_all
+from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 
@@ -76,7 +77,7 @@ class Renamer:
 
     async def _advance(self) -> None:
         for id, rename in self._mirror.renames_in(RenameStage.RECORDS).items():
-            await self._commit(list(self._record_changes(rename)))
+            await self._commit([commit async for commit in self._record_changes(rename)])
             await self._rename_edits(rename, only_current=True)
             await self._commit([self._update(id, replace(rename, stage=RenameStage.HISTORY))])
         if id := self._find_request():
@@ -104,12 +105,12 @@ class Renamer:
             operations += _move(keys.state(rename.old), keys.state(rename.new), rename.own_state(state.value))
         return await self._commit([(guards, operations)])
 
-    def _record_changes(self, rename: Rename) -> Iterator[_Commit]:
+    async def _record_changes(self, rename: Rename) -> AsyncIterator[_Commit]:
         keys = self._keys
         for kind in keys.kinds.values():
             if not kind.mirrored or not (kind.rename or kind.is_keyed_by_job):
                 continue
-            for id, stored in self._mirror.table(kind).items():
+            async for id, stored in cooperatively(self._mirror.table(kind).copy().items()):
                 key = kind.key(id)
                 _, name, rest = keys.split(key)
                 new_key = kind.key(kind.id(rename.name(name), rest)) if kind.is_keyed_by_job else key
