@@ -1,6 +1,6 @@
 """One server with very many `http` jobs that have run: its start, its memory, its longest stall, and a takeover.
 
-    python bench/million_bench.py [--jobs 1000000] [--spread]
+    python bench/million_bench.py [--jobs 1000000] [--spread] [--get /v1/overview /metrics]
 
 The jobs are written straight into the store, and their statistics into the history. Each has its own URL, and is due
 once a day at one of 720 minutes that are hours away. With `--spread`, each also has its own delay, so that no two
@@ -18,7 +18,7 @@ import math
 import sys
 import tempfile
 import time
-from itertools import pairwise
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -90,13 +90,11 @@ async def fill(data: Path, count: int, spread: bool, url: str) -> None:
 
 
 def slowest_answer(server: Agent) -> float:
-    """Ask the server for a job for a tenth of a second, and return the longest time that it took to answer."""
-    times = [time.monotonic()]
-    while times[-1] < times[0] + 0.1:
-        server.call("GET", "/v1/jobs/tick")
-        time.sleep(0.02)
-        times.append(time.monotonic())
-    return max(later - earlier for earlier, later in pairwise(times)) - 0.02
+    """Ask the server for a job after a short pause, and return how long it took to answer."""
+    time.sleep(0.03)
+    begun = time.monotonic()
+    server.call("GET", "/v1/jobs/tick")
+    return time.monotonic() - begun
 
 
 def watch(server: Agent, what: str, seconds: float) -> float:
@@ -113,11 +111,11 @@ def watch(server: Agent, what: str, seconds: float) -> float:
 
 def settle(server: Agent) -> None:
     """Watch the server until it has read the jobs' statistics from the history."""
-    while watch(server, "  the next 10 s", 10) > 0.2:
+    while watch(server, "  the next 10 s", 10) > 0.3:
         pass
 
 
-def measure(server: Agent, calls: list[Call]) -> None:
+def measure(server: Agent, calls: list[Call], paths: list[str]) -> None:
     begun = time.time()
     until(lambda: calls, 300, "a run starts")
     print(f"start: first call after {calls[0].at - begun:.1f} s", end=" ")
@@ -133,12 +131,23 @@ def measure(server: Agent, calls: list[Call]) -> None:
     first = min(call.at for call in calls if call.at >= math.ceil(changed))
     print(f"takeover: first call after {first - changed:.1f} s, longest stall {stall:.2f} s", flush=True)
     settle(server)
+    processor = cpu_seconds(server.process.pid)
+    time.sleep(10)
+    print(f"idle: {(cpu_seconds(server.process.pid) - processor) / 10:.1%} of a core")
+    with ThreadPoolExecutor() as pool:
+        for path in paths:
+            begun, stall, answer = time.time(), 0.0, pool.submit(server.call, "GET", path)
+            while not answer.done():
+                stall = max(stall, slowest_answer(server))
+            answer.result()
+            print(f"GET {path}: {time.time() - begun:.1f} s, longest stall {stall:.2f} s", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--jobs", type=int, default=1_000_000)
     parser.add_argument("--spread", action="store_true")
+    parser.add_argument("--get", nargs="+", default=[], metavar="PATH", help="also measure these requests")
     parser.add_argument("--limit", type=int, default=600, help="seconds after which the program gives up")
     options = parser.parse_args()
     limit_time(options.limit)
@@ -149,7 +158,7 @@ def main() -> None:
         asyncio.run(fill(data, options.jobs, options.spread, url))
         server = spawn(data, free_port())
         try:
-            measure(server, calls)
+            measure(server, calls, options.get)
         finally:
             server.kill()
 

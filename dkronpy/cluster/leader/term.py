@@ -61,11 +61,14 @@ class LeaderTerm:
     async def run(self) -> None:
         """Lead until `stop`. Raises LeadershipLostError, possibly in an exception group."""
         self._resources.metrics.started_leading(self._epoch.value.epoch)
+        # A former scheduler state can be huge and has cycles, but the collector hardly ever looks at old objects.
         try:
             await self._lead()
             while not self._stopping:
+                gc.collect()
                 await self._lead()
         finally:
+            asyncio.get_running_loop().call_later(_COLLECTION_DELAY_SECONDS, gc.collect)
             self._resources.metrics.stopped_leading()
 
     async def _lead(self) -> None:
@@ -73,14 +76,10 @@ class LeaderTerm:
         self.leader = leader = await take_over(self._resources, self._epoch, self._correction)
         if self._stopping:
             leader.stop()
-        try:
-            async with asyncio.TaskGroup() as group:
-                sessions = start_critical_task(group, self._keep_sessions(leader.sessions), "the nodes' sessions")
-                await leader.run()
-                sessions.cancel()
-        finally:
-            # The state can be huge, it has cycles, and the collector hardly ever looks at old objects by itself.
-            asyncio.get_running_loop().call_later(_COLLECTION_DELAY_SECONDS, gc.collect)
+        async with asyncio.TaskGroup() as group:
+            sessions = start_critical_task(group, self._keep_sessions(leader.sessions), "the nodes' sessions")
+            await leader.run()
+            sessions.cancel()
         if not self._stopping:
             self.leader = None
             self._correction = ClockCorrection(self._resources, self._epoch, clock_set=leader.clock_set)

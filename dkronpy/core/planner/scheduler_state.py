@@ -6,6 +6,7 @@ are keyed by (job, group), where the group is the run's id within the job."""
 
 from __future__ import annotations
 
+import functools
 import random
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -39,6 +40,8 @@ EXTERNAL_RUN_RETENTION_NS = 120 * SECOND
 """How long a finished run of another scheduler stays in the store, where repeated or late reports can find it."""
 SWEEP_THRESHOLD_NS = 30 * SECOND
 """A new leader moves scheduled runs that are more overdue than this to a `Sweep`, so that they don't delay new ones."""
+_first_copy = functools.lru_cache(1024)(lambda position: position)
+"""Lets the many jobs with equal positions share them."""
 
 
 class SchedulerState(JobDefinitions):
@@ -272,6 +275,9 @@ class SchedulerState(JobDefinitions):
 
     def digest_position(self, name: str) -> DigestPosition:
         return self.digest_positions.get(name, (0, 0))
+
+    def set_digest_position(self, name: str, position: DigestPosition) -> None:
+        self.digest_positions[name] = _first_copy(position)
 
     def jobs_ready_for_import(self) -> Iterator[str]:
         """Yield the jobs whose imported runs can be counted now: no edit waits for adoption, and the job's statistics

@@ -7,7 +7,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -44,7 +44,7 @@ Record = TypeVar("Record")
 _NO_JOB: Final = Job(name="")
 _RECORDS_PER_PAGE: Final = 5000
 MAX_DECODED_STATES = 20_000
-"""With more jobs than this, the mirror keeps states as JSON, unless they are notable."""
+"""With more jobs than this, the mirror encodes their states, unless they are notable."""
 
 EMPTY_STORE_MESSAGE: Final = (
     "the store is empty but used to hold the cluster's jobs: restore it, or restart all servers to start with an empty "
@@ -422,7 +422,7 @@ class Mirror:
                 run = None if record is None else Versioned(record, event.revision)
                 return self._set_executions(name, _replace(self.run_records, (name, int(rest)), run), run)
             case "states":
-                return self._set_state(name, record, event)
+                return self._set_state(name, record, event.revision)
             case "jobs":
                 return self._set_job(name, record, event.revision)
             case "edits" if record is not None:
@@ -480,11 +480,11 @@ class Mirror:
             name = job.name
         return RecordChange("edits", name, key, None, edit)
 
-    def _set_state(self, name: str, state: JobState | None, event: StoreEvent | StoreEntry) -> Sequence[RecordChange]:
+    def _set_state(self, name: str, state: JobState | None, revision: int) -> Sequence[RecordChange]:
         job = self.definitions.get(name)
         if job is not None and job.name == name:
             name = job.name  # All tables share one string.
-        new: Any = None if state is None else Versioned(state, event.revision)
+        new: Any = None if state is None else Versioned(state, revision)
         self.outages.discard(name)
         if state is not None and is_notable(state):
             self.notable_states[name] = state
@@ -492,12 +492,13 @@ class Mirror:
                 self.outages.add(name)
         else:
             self.notable_states.pop(name, None)
-            if event.value is not None and len(self.jobs) > MAX_DECODED_STATES:
-                new = EncodedState(event.value, event.revision)
+            if state is not None and len(self.jobs) > MAX_DECODED_STATES:
+                with suppress(OverflowError):  # Such a state stays as it is.
+                    new = EncodedState.of(state, revision)
         old = _replace(self.states, name, new)
         before = None if old is None else old.value
         self._index_adoption(name, job, state)
-        is_same = before == state and (old is None or old.revision == event.revision)
+        is_same = before == state and (old is None or old.revision == revision)
         return () if is_same else (RecordChange("states", name, "", before, state),)
 
     def _index_adoption(self, name: str, job: Job | None, state: JobState | None) -> None:

@@ -1,17 +1,20 @@
-"""Holds the states of a million jobs in little memory. A decoded state takes three times as much as its JSON, so the
-mirror keeps most states as JSON, and the leader refers to the mirror's records instead of keeping copies."""
+"""Holds the states of a million jobs in little memory. A state takes a fifth of its memory when it is encoded, so the
+mirror encodes most states, and the leader refers to the mirror's records instead of keeping copies."""
 
 from __future__ import annotations
 
 import functools
 from collections.abc import Iterable, Iterator, Mapping, MutableMapping
+from types import GenericAlias
 from typing import Final, Protocol
 
 import msgspec
 
 from dkronpy.core.model.job_state import JobState, JobStatus
 
-_decode: Final = functools.lru_cache(1024)(msgspec.json.Decoder(JobState).decode)
+_encode: Final = msgspec.msgpack.Encoder().encode
+_FIELD_TYPES: Final = GenericAlias(tuple, tuple(field.type for field in msgspec.structs.fields(JobState)))
+_decode_fields: Final = msgspec.msgpack.Decoder(_FIELD_TYPES).decode
 _GOOD_STATUSES: Final = (JobStatus.SUCCESS, JobStatus.UNTRIGGERED)
 
 
@@ -23,14 +26,24 @@ class StoredState(Protocol):
 
 
 class EncodedState(msgspec.Struct, frozen=True, gc=False):
-    """A job's state as JSON, and the store's revision of it."""
+    """The values of a state's fields, and the store's revision of it."""
 
-    json: bytes
+    data: bytes
     revision: int
+
+    @classmethod
+    def of(cls, state: JobState, revision: int) -> EncodedState:
+        """Raises OverflowError if a counter has more than 64 bits."""
+        return cls(_encode(msgspec.structs.astuple(state)), revision)
 
     @property
     def value(self) -> JobState:
-        return _decode(self.json)
+        return _decode(self.data)
+
+
+@functools.lru_cache(1024)
+def _decode(data: bytes) -> JobState:
+    return JobState(*_decode_fields(data))
 
 
 def is_notable(state: JobState) -> bool:

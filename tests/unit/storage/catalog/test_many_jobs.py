@@ -9,9 +9,11 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.cluster.leader.state_sync import apply_change, take_snapshot
+from dkronpy.core.model.alert_state import DurationHistory
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.retention import JobRetention
+from dkronpy.core.model.runs.statistics import ExecutionSummary, RunStatistics
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.state_table import EncodedState
 from dkronpy.storage.catalog.keys import encode
@@ -62,6 +64,17 @@ async def test_the_indexes_follow_a_job_from_its_creation_to_its_purge() -> None
         assert not any([mirror.disabled, mirror.shadows, mirror.with_retention, mirror.definitions])
         await commit(Delete(KEYS.state("a")))
         assert not mirror.unadopted
+
+
+async def test_states_survive_their_encoding() -> None:
+    summary = ExecutionSummary("1-n1", 1, 2, 3, 0)
+    figures = RunStatistics(changes=1, recent=b"\xff" * 8)
+    detailed = replace(WORKING, last_good=summary, figures=figures, durations=(1, 2), pace=DurationHistory(((1, 2),)))
+    async with server(MemoryData()) as (store, mirror, jobs):
+        await jobs.put(JOB, by="me")
+        for state in (detailed, replace(WORKING, success_count=10**30)):
+            await mirror.wait_for_revision(await store.commit([], [Put(KEYS.state("a"), encode(state))]))
+            assert mirror.states["a"].value == state
 
 
 async def test_the_echo_of_an_older_state_does_not_replace_the_leaders_newer_one() -> None:
