@@ -98,8 +98,8 @@ def step_to_operations(step: Step, keys: Keys) -> list[Operation]:
 
     for (job, group), record in step.runs.items():
         change(keys.run(job, group), record)
-    for name, state in step.states.items():
-        change(keys.state(name), state)
+    for name, encoded in step.encoded_states().items():
+        operations.append(Delete(keys.state(name)) if encoded is None else Put(keys.state(name), encoded))
     for (name, group), trigger in step.triggers.items():
         change(keys.trigger(name, group), trigger)
     operations.extend(Delete(keys.kinds[kind].key(id)) for kind, id in step.handled_requests)

@@ -172,6 +172,9 @@ class Step:
     _sizes: dict[object, int] = field(default_factory=dict)
     """The bytes of the records, by key."""
     _size: int = 0
+    _unmeasured_states: dict[str, JobState] = field(default_factory=dict)
+    """One decision may change a state several times, so it is only encoded when its size is needed."""
+    _encoded_states: dict[str, bytes] = field(default_factory=dict)
     _filled_by: Any = None
     """The key of the record with which the step reached `max_bytes`."""
 
@@ -192,6 +195,8 @@ class Step:
         count = self.changes
         if count + changes > self.max_changes or (run is not None and run.size > self.max_run_bytes):
             return False
+        if self._unmeasured_states:
+            self._measure_states()
         filled = self._size + _KEY_BYTES * count >= self.max_bytes
         return not filled or (run is not None and (run.job, run.group) == self._filled_by)
 
@@ -211,8 +216,8 @@ class Step:
         self._runs[job, group] = None
 
     def put_state(self, name: str, state: JobState) -> None:
-        self._track_size(name, len(_encode(state)))
         self.states[name] = state
+        self._unmeasured_states[name] = state
 
     def put_trigger(self, name: str, group: int, trigger: TriggerRecord) -> None:
         self._track_size((name, group, ""), len(_encode(trigger)))
@@ -233,6 +238,17 @@ class Step:
         for key, run in self._runs.items():
             self.runs[key] = None if run is None else run.record
 
+    def encoded_states(self) -> dict[str, bytes | None]:
+        """Return `states` as JSON."""
+        self._measure_states()
+        return {name: state and self._encoded_states[name] for name, state in self.states.items()}
+
+    def _measure_states(self) -> None:
+        for name, state in self._unmeasured_states.items():
+            encoded = self._encoded_states[name] = _encode(state)
+            self._track_size(name, len(encoded))
+        self._unmeasured_states.clear()
+
     def _track_size(self, key: object, size: int) -> None:
         self._size += size - self._sizes.get(key, 0)
         self._sizes[key] = size
@@ -241,6 +257,7 @@ class Step:
 
     def set_state(self, states: MutableMapping[str, JobState], name: str, state: JobState) -> None:
         """Change the job's state both in the scheduler's `states` and in this step."""
-        self.former_states.setdefault(name, states.get(name, _EMPTY_STATE))
+        if name not in self.former_states:
+            self.former_states[name] = states.get(name, _EMPTY_STATE)
         states[name] = state
         self.put_state(name, state)
