@@ -40,8 +40,12 @@ EXTERNAL_RUN_RETENTION_NS = 120 * SECOND
 """How long a finished run of another scheduler stays in the store, where repeated or late reports can find it."""
 SWEEP_THRESHOLD_NS = 30 * SECOND
 """A new leader moves scheduled runs that are more overdue than this to a `Sweep`, so that they don't delay new ones."""
-_first_copy = functools.lru_cache(1024)(lambda position: position)
-"""Lets the many jobs with equal positions share them."""
+
+
+@functools.lru_cache(1024)
+def _first_copy(position: DigestPosition) -> DigestPosition:
+    """Lets the many jobs with equal positions share them."""
+    return position
 
 
 class SchedulerState(JobDefinitions):
