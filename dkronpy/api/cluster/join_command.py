@@ -24,7 +24,15 @@ from dkronpy.api.base.responses import HttpError, JsonResponse, respond, retry_l
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.cluster.config import Backend, HostPort, Settings
 from dkronpy.cluster.config.keys import SettingKey, ValueKind
-from dkronpy.cluster.config.settings import GOSSIP_PORT, HTTP_PORT, RPC_PORT, SETTING_KEYS, etcd_port_for
+from dkronpy.cluster.config.settings import (
+    GOSSIP_PORT,
+    HTTP_PORT,
+    RPC_PORT,
+    SETTING_KEYS,
+    etcd_port_for,
+    has_default,
+    is_secret,
+)
 from dkronpy.cluster.replication.etcd.versions import INSTALL_ADVICE
 from dkronpy.cluster.rpc.join_token import AGENT_NAME_PREFIX, SERVER_NAME_PREFIX, JoinGrant, JoinToken
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
@@ -252,13 +260,11 @@ class _SettingFlags:
         self._local: list[str] = []
         """The flags that name a service on loopback."""
         for name in names:
-            attribute = name.replace("-", "_")
-            field = Settings.model_fields[attribute]
-            value = getattr(settings, attribute)
-            if value == field.get_default(call_default_factory=True, validated_data=vars(settings)):
+            if has_default(settings, name):
                 continue
-            # Secret settings are declared with `repr=False`. The history's URL can be shown without its password.
-            if with_secrets or ((field.repr or name == "history") and SETTING_KEYS[name].kind is not ValueKind.TEXT):
+            value = getattr(settings, name.replace("-", "_"))
+            is_public = not is_secret(name) or name == "history"  # The history's URL can be shown without its password.
+            if with_secrets or (is_public and SETTING_KEYS[name].kind is not ValueKind.TEXT):
                 self._add(SETTING_KEYS[name], value)
             else:
                 self._withheld.append(SETTING_KEYS[name].variable)
