@@ -20,7 +20,7 @@ from dkronpy.core.values.units import MILLISECOND, SECOND, DurationNs, TimeNs
 
 NODE_QUEUE_NS: Final = 500 * MILLISECOND
 """A node gets about as many dispatches in advance as it starts in this time. An urgent run waits behind them."""
-MIN_NODE_QUEUE_DISPATCHES: Final = 64
+MIN_NODE_QUEUE_DISPATCHES: Final = 128
 NODE_HEADROOM_DISPATCHES: Final = 2000
 """How many more dispatches a node gets before it is swamped."""
 MAX_PENDING_RESULTS: Final = 2000
@@ -30,7 +30,7 @@ HEADROOM_FACTOR: Final = 5
 """At this multiple of these two limits, the cluster is swamped."""
 STALL_NS: Final = 5 * SECOND
 """A node or a leader that has got nothing done for this long is not busy, but has a fault."""
-POLL_INTERVAL_NS: Final = 10 * MILLISECOND
+POLL_INTERVAL_NS: Final = 30 * MILLISECOND
 """How often the leader looks for room while it holds fires back."""
 BEHIND_AFTER_NS: Final = SECOND
 OVERLOADED_AFTER_NS: Final = 5 * SECOND
