@@ -131,7 +131,7 @@ class LogFollower:
                 self._position = None
                 return
             self._position, applied = await self._file.apply(entries)
-            own_parts = (entry for entry in reversed(applied) if entry.part.server == self._name)
+            own_parts = (entry for entry in reversed(applied) if entry.server == self._name)
             self.last_own_part = next(own_parts, self.last_own_part)
         if self._position >= head:
             self._behind_since = None

@@ -14,7 +14,7 @@ from dkronpy.cluster.replication.history import transfer
 from dkronpy.cluster.replication.history.entries import drop_truncated_chunks
 from dkronpy.cluster.replication.history.follower import LogFollower
 from dkronpy.cluster.replication.history.log import HistoryLog, delete_logs
-from dkronpy.cluster.replication.history.replica_file import ReplicaFile, ReplicaState
+from dkronpy.cluster.replication.history.replica_file import AppliedPart, ReplicaFile, ReplicaState
 from dkronpy.cluster.replication.history.transfer import PATH
 from dkronpy.cluster.replication.history.writer import WRITE_TIMEOUT_SECONDS, HistoryLogWriter
 from dkronpy.cluster.rpc.channel import KeyProvider
@@ -22,7 +22,7 @@ from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
-from dkronpy.storage.history.changes import HistoryChange, RewriteFires, WriteRuns
+from dkronpy.storage.history.changes import HistoryChange
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, OutputLimit
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.history.tables import IndexProgress, T, Work
@@ -245,16 +245,12 @@ class ReplicatedHistory(SqliteHistory):
     def listen(self, on_change: Callable[[ExecutionKey], None]) -> None:
         self._listeners.append(on_change)
 
-    def _on_applied(self, changes: Sequence[HistoryChange]) -> None:
+    def _on_applied(self, part: AppliedPart) -> None:
         """Notify the readers of live output. Also notify the pruner, because this server may lead, now or later."""
-        for change in changes:
-            if isinstance(change, RewriteFires):
-                self._pruner.mark_changed([change.job])
-            elif isinstance(change, WriteRuns):
-                self._pruner.mark_changed([execution.job for execution in change.executions])
-                for key in {record.key for record in (*change.chunks, *change.executions)}:
-                    for listener in self._listeners:
-                        listener(key)
+        self._pruner.mark_changed(part.jobs)
+        for listener in self._listeners:
+            for key in part.keys:
+                listener(key)
 
     def _on_replaced(self) -> None:
         self._pruner.check_all()

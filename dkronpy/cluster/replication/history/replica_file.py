@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Collection, Generator, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -19,8 +19,9 @@ import msgspec
 
 from dkronpy.cluster.replication.history.entries import BatchPart, decode_batch, decode_part, digest
 from dkronpy.cluster.replication.history.log import START_POSITION, LogPosition
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.runner.spool import sync_directory
-from dkronpy.storage.history.changes import HistoryChange
+from dkronpy.storage.history.changes import HistoryChange, RewriteFires, WriteRuns
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryRejectedError
 from dkronpy.storage.history.sqlite.database import FrozenFile, SqliteDatabase, inspect
 from dkronpy.storage.history.sqlite.history import on_connection
@@ -52,21 +53,27 @@ class ReplicaState:
 
 @dataclass(frozen=True, slots=True)
 class AppliedPart:
-    """A log entry that was applied. Only the last part of a batch has `changes` and `results`."""
+    """A log entry that was applied. Only the last part of a batch has `results`, `jobs` and `keys`. The changes
+    themselves are left out, because they would have to be copied from the writing process."""
 
-    part: BatchPart
-    changes: Sequence[HistoryChange]
+    server: str
+    batch: bytes
+    index: int
     results: Sequence[ChangeResult]
+    jobs: Sequence[str]
+    """The job of each execution that was written."""
+    keys: Collection[ExecutionKey]
+    """The executions whose record or output was written."""
 
 
 @dataclass(eq=False, repr=False)
 class ReplicaFile:
-    """The history file at `_path`, which `_database` has open. `_on_applied` gets the changes that came from the log,
+    """The history file at `_path`, which `_database` has open. `_on_applied` gets each entry that came from the log,
     and `_on_replaced` is called after a copy has replaced the file. Methods raise HistoryError."""
 
     _path: Path
     _database: SqliteDatabase
-    _on_applied: Callable[[Sequence[HistoryChange]], None]
+    _on_applied: Callable[[AppliedPart], None]
     _on_replaced: Callable[[], None]
 
     def __post_init__(self) -> None:
@@ -118,7 +125,8 @@ class ReplicaFile:
     async def apply(self, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPosition, list[AppliedPart]]:
         """Apply the numbered entries that the file lacks, in one transaction. Return its position and the new parts."""
         position, parts = await self._database.write(partial(_apply, entries), is_portable=True)
-        self._on_applied([change for part in parts for change in part.changes])
+        for part in parts:
+            self._on_applied(part)
         return position, parts
 
     def freeze(self) -> AbstractAsyncContextManager[FrozenFile[ReplicaState | None]]:
@@ -233,10 +241,7 @@ def _apply(entries: Sequence[tuple[int, bytes]], connection: Connection) -> tupl
     applied: list[AppliedPart] = []
     for number, entry in entries:
         if number > position.number:
-            part = decode_part(entry)
-            data = _assemble_batch(connection, part)
-            changes = [] if data is None else decode_batch(data)
-            applied.append(AppliedPart(part, changes, [_apply_change(connection, change) for change in changes]))
+            applied.append(_apply_part(connection, decode_part(entry)))
             position = LogPosition(number, position.after(entry).size)
     connection.execute("UPDATE log_place SET number = ?, size = ?", (position.number, position.size))
     if applied:
@@ -244,6 +249,21 @@ def _apply(entries: Sequence[tuple[int, bytes]], connection: Connection) -> tupl
         last = position.number, position.size, digest(entries[-1][1])
         connection.execute("REPLACE INTO log_last (rowid, number, size, digest) VALUES (1, ?, ?, ?)", last)
     return position, applied
+
+
+def _apply_part(connection: Connection, part: BatchPart) -> AppliedPart:
+    data = _assemble_batch(connection, part)
+    results: list[ChangeResult] = []
+    jobs: list[str] = []
+    keys: set[ExecutionKey] = set()
+    for change in [] if data is None else decode_batch(data):
+        results.append(_apply_change(connection, change))
+        if isinstance(change, RewriteFires):
+            jobs.append(change.job)
+        elif isinstance(change, WriteRuns):
+            jobs += [execution.job for execution in change.executions]
+            keys.update(record.key for record in (*change.chunks, *change.executions))
+    return AppliedPart(part.server, part.batch, part.index, results, jobs, keys)
 
 
 def _assemble_batch(connection: Connection, part: BatchPart) -> bytes | None:

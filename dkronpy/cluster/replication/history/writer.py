@@ -106,7 +106,7 @@ class HistoryLogWriter:
             await self._follower.wait_for_entry(await self._log.append(entry))
             # If the store's response was lost, another server's entry may have taken the number. Then try again.
             own = self._follower.last_own_part
-            if own is not None and (own.part.batch, own.part.index) == (part.batch, part.index):
+            if own is not None and (own.batch, own.index) == (part.batch, part.index):
                 return own.results
 
     def _explain_timeout(self) -> str:
