@@ -208,11 +208,12 @@ class StatisticsWriter:
 
     def _remember(self, statistics: Sequence[JobStatistics], summaries: Sequence[bytes]) -> None:
         for record, summary in zip(statistics, summaries, strict=True):
-            stored = self._stored(record.job)  # It may have been written since this record was read.
-            if record.job in self._states and (stored is None or stored.version <= record.figures.version):
-                self._summaries[record.job] = summary
-                self._rows.pop(record.job, None)
-                self._on_folded(record.job, (record.figures.origin, record.figures.observed))
+            name = job.name if (job := self._jobs.get(record.job)) else record.job  # Sharing the string saves memory.
+            stored = self._stored(name)  # It may have been written since this record was read.
+            if name in self._states and (stored is None or stored.version <= record.figures.version):
+                self._summaries[name] = summary
+                self._rows.pop(name, None)
+                self._on_folded(name, (record.figures.origin, record.figures.observed))
 
     def _row(self, name: str, state: JobState) -> JobRow:
         statistics = state.figures

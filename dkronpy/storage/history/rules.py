@@ -152,8 +152,17 @@ def merge_records(older: Execution, newer: Execution) -> Execution | None:
         epoch=newer.epoch,
         last=max(_last_fire(older), _last_fire(newer)),
         count=older.count + newer.count,
-        obstacle=Obstacle(otherwise=otherwise) if (otherwise := _shadow_skip_reason(older)) else None,
+        obstacle=_merge_obstacles(older, newer),
     )
+
+
+def _merge_obstacles(older: Execution, newer: Execution) -> Obstacle | None:
+    """Return the details that hold for all fires of both records."""
+    if otherwise := _shadow_skip_reason(older):
+        return Obstacle(otherwise=otherwise)
+    if older.obstacle and newer.obstacle and older.obstacle.behind and newer.obstacle.behind:
+        return Obstacle(behind=newer.obstacle.behind)
+    return None
 
 
 def _can_merge(one: Execution, other: Execution) -> bool:

@@ -70,8 +70,9 @@ class WritingProcess:
             channel = self._channel or self._start()
             channel.sendall(pickle.dumps(batch))
             outcomes, cpu_seconds = _receive(channel)
-        except (OSError, EOFError, pickle.UnpicklingError) as error:
-            log.warning("the process that writes the history has failed, so the server writes it itself: %s", error)
+        except Exception as error:  # noqa: BLE001 -- no write may depend on the process
+            reason = "it has ended" if isinstance(error, EOFError | ConnectionError) else error
+            log.warning("the process that writes the history has failed, so the server writes it itself: %s", reason)
             self.close()
             self._earliest_start = time.monotonic() + RESTART_AFTER_SECONDS
             return None
