@@ -1,6 +1,6 @@
 """The connections of `http` jobs. aiohttp opens them and parses the responses.
 
-Its session and its pool are not used: a call through them takes several times as long, and they can't tell whether a
+Its session and its pool are not used: a call through them takes about twice as long, and they can't tell whether a
 server that closes an idle connection has received the request that was just sent."""
 
 from __future__ import annotations

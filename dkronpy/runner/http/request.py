@@ -42,7 +42,7 @@ class RequestTemplate:
     def __init__(self, parts: RequestParts) -> None:
         """Raises ValueError and InvalidProxyError."""
         url = URL(parts.server)
-        tls = (parts.tls or https_context()) if url.scheme == "https" else True
+        tls = parts.tls or https_context()  # A proxy may need it, even if the server doesn't.
         self.route = route = aiohttp.ClientRequest(parts.method, url, headers=parts.headers, ssl=tls)
         if not parts.bypass_proxy:
             route_through_proxy(route)
