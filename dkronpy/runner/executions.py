@@ -45,6 +45,7 @@ log = logging.getLogger(__name__)
 
 _ACKNOWLEDGED_RETENTION_NS: Final = HOUR  # For this long, an acknowledged execution can't start again.
 _OUTPUT_EVENT_INTERVAL_SECONDS: Final = 0.25
+_MAX_SPILLS_PER_INTERVAL: Final = 25  # When thousands of calls are slow, a file for each would slow them further.
 _MAX_CACHED_OPTIONS: Final = 12_000  # The runner keeps the parsed options of this many jobs.
 _MAX_CACHED_OPTIONS_BYTES: Final = 1000  # Longer options are parsed for each run.
 _MAX_JOURNALED_OUTPUT_BYTES: Final = 16 << 20  # In total. A new agent gets all of it in one message.
@@ -405,7 +406,10 @@ class ExecutionManager(ExecutionListener):
 
     def _report_new_output(self) -> None:
         now = self._loop.time()
-        for execution in [execution for execution, due in self._with_new_output.items() if due <= now]:
+        due = [execution for execution, due_at in self._with_new_output.items() if due_at <= now]
+        in_files = [execution for execution in due if not execution.output.is_held]
+        held = [execution for execution in due if execution.output.is_held]
+        for execution in in_files + held[:_MAX_SPILLS_PER_INTERVAL]:
             del self._with_new_output[execution]
             execution.output.spill()
             self._emit(OutputGrew(execution.key, execution.output.size))

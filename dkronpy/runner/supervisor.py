@@ -37,7 +37,6 @@ from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
-_FIRST_READ_DELAY_SECONDS: Final = 0.03  # A job that has ended by then needs no file for a short output.
 _STOP_CHECK_INTERVAL_SECONDS: Final = 0.1
 _KILL_TIMEOUT_NS: Final = SECOND  # how long killed processes get to disappear
 _DISCARD_INTERVAL_SECONDS: Final = 0.1
@@ -113,6 +112,8 @@ class ProcessSupervisor:
         """Maps the pids of main processes, and of other processes that got a signal, to their executions."""
         self._reaped: list[tuple[LocalExecution, Exited]] = []
         """The executions whose main process has ended since the last `poll`."""
+        self._unwatched: list[LocalExecution] = []
+        """The executions whose pipe the next `poll` begins to watch. A very short job has closed its pipe by then."""
         self._limits = LimitWatcher(self._on_memory_exceeded)
         self._cgroup_root = find_claimed_cgroup()
         self._cgroup_prefix = f"run-{self._spool_id}-"
@@ -239,13 +240,17 @@ class ProcessSupervisor:
                 self._reaped.append((execution, exited))
 
     def poll(self) -> None:
-        """Handle the processes that have ended."""
+        """Handle the processes that have ended, and begin to read the output of newly started processes."""
         self.reap()
         reaped = self._reaped
         self._reaped = []
         for execution, exited in reaped:
             execution.exited = exited
             self._on_main_exit(execution)
+        for execution in self._unwatched:
+            if execution.pipe >= 0:
+                self._readers.add(execution.pipe, self._on_readable, execution)
+        self._unwatched.clear()
 
     def _mark(self, execution: LocalExecution) -> str:
         """Return the value of the environment variable that identifies the execution's processes."""
@@ -277,11 +282,7 @@ class ProcessSupervisor:
         if execution.accepted.output_file:
             self._with_output_file.add(execution)
             self._acquire_lease(execution)
-        self._loop.call_later(_FIRST_READ_DELAY_SECONDS, self._begin_reading, execution)
-
-    def _begin_reading(self, execution: LocalExecution) -> None:
-        if execution.pipe >= 0:
-            self._readers.add(execution.pipe, self._on_readable, execution)
+        self._unwatched.append(execution)
 
     def _watch(self, execution: LocalExecution) -> None:
         self._watch_output(execution)

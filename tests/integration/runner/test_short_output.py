@@ -26,28 +26,23 @@ def request(agent: Agent, url: str) -> Dispatch:
     return agent.order(executor="http", method="GET", url=url)
 
 
-def has_files(agent: Agent) -> bool:
-    return bool(os.listdir(agent.spool / "out"))
-
-
 @pytest.mark.parametrize("executor", ["http", "shell"])
 async def test_a_short_output_has_no_file_and_outlives_runners(agent: Agent, url: str, executor: str):
-    while True:  # On a busy machine, a run may last long enough to get a file.
-        order = request(agent, f"{url}/code/200") if executor == "http" else agent.order("printf 'answer of /code/200'")
-        await agent.runner.start([order])
-        ended = await agent.end(order.key)
-        if not has_files(agent):
-            break
-        await agent.runner.ack([order.key])
-        assert len(agent.events) < 300, "every run gets a file"
-    assert ended.tail == b"answer of /code/200"
-    assert ended.sha256 == hashlib.sha256(ended.tail).hexdigest()
+    output = b"answer of /code/200"
+    orders = [
+        request(agent, f"{url}/code/200") if executor == "http" else agent.order(f"printf '{output.decode()}'")
+        for _ in range(30)
+    ]
+    await agent.runner.start(orders)
+    results = [await agent.end(order.key) for order in orders]
+    assert {(ended.tail, ended.sha256) for ended in results} == {(output, hashlib.sha256(output).hexdigest())}
     for _ in range(2):
         await agent.kill_runner()
         await agent.connect()
-        status = agent.status(order.key)
-        assert (status.ended, status.size) == (ended, ended.size)
-    assert not has_files(agent)
+        assert [(status.ended, status.size) for status in agent.runner.initial_executions] == [
+            (ended, len(output)) for ended in results
+        ]
+    assert len(os.listdir(agent.spool / "out")) < len(orders)  # The last processes of a burst may get a file.
 
 
 async def test_the_beginning_of_a_slow_answer_can_be_read_and_outlives_the_runner(agent: Agent, url: str):
