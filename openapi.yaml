@@ -5998,8 +5998,8 @@ components:
           maxItems: 10
           nullable: true
           description: Each run holds a slot in one of these groups while it is in flight, and waits until one has a free slot.
-        priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Among runs that wait for the same concurrency
-            group, those with the highest priority go first.'}
+        priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Runs with the highest priority go first when
+            they wait for a concurrency group, or when the cluster is behind.'}
         wait_for_target: {type: string, nullable: true, default: 0s, description: 'How long a run waits for a node with the job''s tags.
             0s: as long as `catchup` allows, and only if such a node is expected back.'}
         retention:
@@ -6211,8 +6211,8 @@ components:
           maxItems: 10
           nullable: true
           description: Each run holds a slot in one of these groups while it is in flight, and waits until one has a free slot.
-        priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Among runs that wait for the same concurrency
-            group, those with the highest priority go first.'}
+        priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Runs with the highest priority go first when
+            they wait for a concurrency group, or when the cluster is behind.'}
         wait_for_target: {type: string, nullable: true, default: 0s, description: 'How long a run waits for a node with the job''s tags.
             0s: as long as `catchup` allows, and only if such a node is expected back.'}
         retention:

@@ -223,7 +223,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     concurrency_groups: Annotated[List[GroupName], Field(max_length=MAX_CONCURRENCY_GROUPS)] = ()
     """Each run holds a slot in one of these groups while it is in flight, and waits until one has a free slot."""
     priority: Annotated[int, Field(ge=-100, le=100)] = 0
-    """Among runs that wait for the same concurrency group, those with the highest priority go first."""
+    """Runs with the highest priority go first when they wait for a concurrency group, or when the cluster is behind."""
     wait_for_target: Seconds = 0
     """How long a run waits for a node with the job's tags. 0s: as long as `catchup` allows, and only if such a node is
     expected back."""

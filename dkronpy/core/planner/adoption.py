@@ -17,13 +17,11 @@ from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
 from dkronpy.core.planner.step import Step
-from dkronpy.core.planner.timing.backlog import decide_span, was_slow_to_count
+from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS, decide_span, was_slow_to_count
 from dkronpy.core.planner.timing.definitions import JobBacklog
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.values.units import SECOND, TimeNs
 
-MAX_EDIT_DELAY_NS = 60 * SECOND
-"""The longest time until the leader sees an edit."""
 EPHEMERAL_RESULT_RETENTION_NS = 600 * SECOND
 """How long the history of an ephemeral job that has succeeded outlives the job, unless its name is used again."""
 MAX_KEPT_RESULTS = 10_000
@@ -36,6 +34,8 @@ def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     for name in [*islice(scheduler.edited, step.max_changes), *islice(scheduler.backlogs, step.max_changes)]:
         while name in scheduler.backlogs and step.has_room(3):
             edits = scheduler.edits_to_adopt(name)
+            if not edits and scheduler.load.busy:
+                return  # Catching up must not flood the nodes.
             spans = scheduler.backlog_spans(name, edits)
             if not spans:
                 _adopt(scheduler, step, name, edits)

@@ -26,7 +26,7 @@ from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
 from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
 from dkronpy.core.planner.reassign import reassign
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.scheduler_state import START_REPORT_DELAY_NS, SchedulerState
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.values.units import TimeNs
@@ -69,7 +69,7 @@ def _apply_starts(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Mark the executions as running that have not ended soon after their start."""
     inbox = scheduler.inbox
     # A step has no room for more, and a search through thousands of waiting starts would slow every step down.
-    due = (key for key, report in inbox.started.items() if report.at + START_REPORT_DELAY_NS <= now)
+    due = (key for key, report in inbox.started.items() if report.at + inbox.start_report_delay <= now)
     for key in list(islice(due, step.max_changes + MAX_POSTPONED_RESULTS)):
         if not step.has_room(1, scheduler.runs.of_execution(key)):
             if step.is_closed:

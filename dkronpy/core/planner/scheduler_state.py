@@ -32,10 +32,8 @@ from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.planner.timing.definitions import JobDefinitions
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs
 
-START_REPORT_DELAY_NS = 100 * MILLISECOND
-"""How long to hold back the report of a start. If the execution ends by then, one write records both."""
 EXTERNAL_RUN_RETENTION_NS = 120 * SECOND
 """How long a finished run of another scheduler stays in the store, where repeated or late reports can find it."""
 SWEEP_THRESHOLD_NS = 30 * SECOND
@@ -184,7 +182,8 @@ class SchedulerState(JobDefinitions):
         has_events = inbox.ended or inbox.lost or inbox.archived or inbox.resend or inbox.cleared or inbox.purged
         # Requests may be waiting for an upcoming edit, whose time is included below.
         has_requests = (self.new_triggers or self.new_kills or self.new_reports) and not self.upcoming_edits
-        has_leftovers = self.ended_runs or self.backlogs or self.cursor.sweeps or self.node_limits.unwritten
+        may_catch_up = self.edited or ((self.backlogs or self.cursor.sweeps) and not self.load.busy)
+        has_leftovers = self.ended_runs or may_catch_up or self.node_limits.unwritten
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or has_requests or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
@@ -194,7 +193,7 @@ class SchedulerState(JobDefinitions):
         timers = (self.later_triggers, self.runs.retries, self.external_run_checks, self.queue.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
         if inbox.started:
-            times.append(next(iter(inbox.started.values())).at + START_REPORT_DELAY_NS)
+            times.append(next(iter(inbox.started.values())).at + inbox.start_report_delay)
         if (fire := self.next_fire_at) is not None:
             times.append(fire)
         return min(times, default=None)

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
-from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.planner.ancestry.kinship import Kinship
+from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.units import DurationNs, TimeNs, format_duration
 from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings
 from dkronpy.features.replay.recording import END_OF_TIME_NS, ClusterRecording, RecordedJob, RecordedRun, when_lost

@@ -14,7 +14,7 @@ from typing import Final
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
-from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
+from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.replay import concurrent_runs

@@ -22,8 +22,8 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
-from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.planner.scheduler_state import SWEEP_THRESHOLD_NS
+from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import DAY, TimeNs

@@ -15,7 +15,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
 from dkronpy.core.model.runs.execution import ChainContext, Execution, ExecutionState, ParentRun, Trigger, TriggerOrigin
-from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
+from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import TimeNs

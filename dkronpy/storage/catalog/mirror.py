@@ -381,6 +381,10 @@ class Mirror:
                 if old.backfill != known.value.backfill:
                     current[keys.backfill(name)] = backfill.value
                     current[state.key] = msgspec.structs.replace(old, backfill=known.value.backfill)
+        for name, notable in self.notable_states.items():
+            if notable.early is not None and (state := entries.get(keys.state(name))) is not None:
+                stored = current.get(state.key) or _decode_record(keys.state, state.key, state.value)
+                current[state.key] = msgspec.structs.replace(stored, early=notable.early)
         entry = entries.get(keys.cursor())
         cursor = None if entry is None else _decode_record(keys.cursor, entry.key, entry.value)
         lost = rollback.detect_rollback(keys, self.cursor.value, cursor, current, entries, self.last_change)

@@ -15,7 +15,7 @@ from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import StoreEntry
 
 RecoverableRecord: TypeAlias = RunRecord | TriggerRecord | Backfill | JobState
-"""A record that is written back after a restore. Of a job's state, only its backfill's progress is written back."""
+"""A record that is written back after a restore. Of a job's state, only its backfill and its early fires are."""
 
 
 class StoreRollback(msgspec.Struct, frozen=True):

@@ -16,7 +16,13 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Sweep
 from dkronpy.core.planner.state.state_table import StateTable
-from dkronpy.core.planner.timing.backlog import BacklogSpan, DecidedFires, find_undecided_ranges, split_by_definition
+from dkronpy.core.planner.timing.backlog import (
+    BacklogSpan,
+    DecidedFires,
+    find_undecided_ranges,
+    split_by_definition,
+    sweep_ranges,
+)
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
@@ -192,7 +198,7 @@ class JobDefinitions:
         early = early_fires(state)
         if schedule is None and not state.settled and not early:
             return None
-        undecided = tuple((max(sweep.start, state.decided), sweep.to) for sweep in self.cursor.sweeps)
+        undecided = tuple(sweep_ranges(name, self.cursor, state))
         return DecidedFires(old, schedule, since, until, undecided, frozenset(state.settled), early)
 
     def _update_dependents(self, old: Job | None, new: Job | None) -> None:
