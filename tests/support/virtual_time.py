@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import heapq
 import time
 from collections.abc import Callable, Coroutine
 from typing import Any, ParamSpec, TypeVar
@@ -36,6 +37,9 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         return self.create_task(work())
 
     def _run_once(self) -> None:
+        while self._scheduled and self._scheduled[0].cancelled():  # The loop would really wait for the timer after it.
+            heapq.heappop(self._scheduled)._scheduled = False
+            self._timer_cancelled_count -= 1
         if not self._ready and self._scheduled:
             self._now = max(self._now, self._scheduled[0].when())
         super()._run_once()

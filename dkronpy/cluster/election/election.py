@@ -155,6 +155,8 @@ class Election:
         self._bootstrap = Bootstrap(expect, time.monotonic())
         self.raft: Raft | None = None
         """None until enough servers are there."""
+        self.tick_wanted = asyncio.Event()
+        """Set when something has happened that should not wait for the next planned tick."""
 
     @property
     def leader(self) -> str | None:
@@ -185,11 +187,15 @@ class Election:
             self.raft.receive(peer, message)
         except InvalidRaftMessageError as error:
             log.warning("bad election message: %s", error, extra={"peer": peer})
+        else:
+            if message["type"] != "next_node_idx":  # the answer to a heartbeat
+                self.tick_wanted.set()
 
     def connection_changed(self, peer: str, up: bool) -> None:
         """Note whether messages reach a peer from now on."""
         if self.raft is not None:
             (self.raft.on_connect if up else self.raft.on_disconnect)(peer)
+            self.tick_wanted.set()
 
     def tick(self, group: asyncio.TaskGroup, *, eligible: bool, had_leader: bool) -> None:
         """Handle changes in the set of servers, and let Raft act. `eligible` says whether this server may lead."""

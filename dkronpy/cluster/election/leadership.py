@@ -28,8 +28,7 @@ from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 from dkronpy.storage.catalog.writing import guard_unchanged
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Guard, Put, Store, StoreConflictError, StoreError
-from dkronpy.util.periodic import run_periodically
-from dkronpy.util.tasks import TaskEndedError, flatten_exceptions, start_critical_task
+from dkronpy.util.tasks import TaskEndedError, flatten_exceptions, start_critical_task, wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -193,20 +192,27 @@ class Leadership:
         election = self._election
         assert election is not None, "a shared store has an election"
 
-        def tick() -> None:
-            eligible = self._why_ineligible() is None and not self._stopping.is_set()
-            election.tick(group, eligible=eligible, had_leader=self._mirror.epoch is not None)
-            if election.raft is not None:
-                now = time.monotonic()
-                if self._mirror.epoch is None:
-                    self._policy.record_no_leader_yet(now)
-                elif self._healthy_other_leader(election.raft, now) is not None:
-                    self._policy.record_leader_contact(now)
-                self._transfer_raft_role(election.raft, now)
-                if eligible and not self._claiming and self._policy.is_claim_due(now, self._won_election()):
-                    self._may_claim.set()
+        while True:
+            election.tick_wanted.clear()
+            await wait_for_event(election.tick_wanted, self._tick(election, group))
 
-        await run_periodically(tick, TICK_INTERVAL_SECONDS)
+    def _tick(self, election: Election, group: asyncio.TaskGroup) -> float:
+        """Let the election act, and decide whether to claim. Return the seconds until the next tick."""
+        eligible = self._why_ineligible() is None and not self._stopping.is_set()
+        election.tick(group, eligible=eligible, had_leader=self._mirror.epoch is not None)
+        if (raft := election.raft) is None:
+            return TICK_INTERVAL_SECONDS
+        now = time.monotonic()
+        follows = self._healthy_other_leader(raft, now) is not None
+        if self._mirror.epoch is None:
+            self._policy.record_no_leader_yet(now)
+        elif follows:
+            self._policy.record_leader_contact(now)
+        self._transfer_raft_role(raft, now)
+        if eligible and not self._claiming and self._policy.is_claim_due(now, self._won_election()):
+            self._may_claim.set()
+        is_settled = (eligible and self.epoch > 0) if raft.is_elected else follows
+        return raft.plan_rest() if is_settled else TICK_INTERVAL_SECONDS
 
     def _transfer_raft_role(self, raft: Raft, now: float) -> None:
         """If Raft has elected this server although another one leads, hand the elected role to the leader. Otherwise
@@ -233,6 +239,8 @@ class Leadership:
                     self._policy.record_watch_event(time.monotonic())
                 elif change.new.released:
                     self._policy.record_release()
+                    if self._election is not None:
+                        self._election.tick_wanted.set()
                 else:
                     self._policy.record_renewal(time.monotonic(), change.new.epoch)
             else:

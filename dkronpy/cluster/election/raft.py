@@ -23,12 +23,15 @@ from pysyncobj.transport import Transport
 
 ELECTION_TIMEOUT_SECONDS: Final = (0.2, 0.4)
 """Seconds without the leader's heartbeat after which a follower asks for votes. Drawn at random from this range."""
-HEARTBEAT_SECONDS: Final = 0.06
+HEARTBEAT_SECONDS: Final = 0.1
+_MIN_HEARTBEAT_SECONDS: Final = 0.06
+"""A tick sends a heartbeat if the last one is this old. So the tick that is planned for it never comes too early."""
 LEADER_FALLBACK_SECONDS: Final = 0.6
 """Seconds without answers from a quorum after which a leader steps back."""
 TICK_INTERVAL_SECONDS: Final = 0.025
-MIN_FREEZE_SECONDS = 0.1
-"""A longer gap between ticks means that this server was frozen. It then gets a grace period to hear from its peers."""
+"""The time between ticks, unless `plan_rest` allows more."""
+MIN_FREEZE_SECONDS = 0.075
+"""A tick that is later than this means that this server was frozen. It then gets a grace period to hear its peers."""
 MAX_TOLERATED_FREEZE_SECONDS = 1.5
 """There is no grace period after a longer freeze, because a leader has then lost its lease, or nearly."""
 FREEZE_GRACE_INTERVAL_SECONDS: Final = 2.0
@@ -69,12 +72,15 @@ class _Transport(Transport):
         self._send_to = send
         self.at_once_until = 0.0
         """Until when requests for votes ask to be answered even by servers that hear from a leader."""
+        self.heartbeat_sent_at = 0.0
 
     def send(self, node: Node, message: dict[str, Any]) -> bool:
         if message["type"] not in _MESSAGE_FIELDS:
             return False
         if message["type"] == "request_vote":
             message = {**message, "at_once": time.monotonic() < self.at_once_until}
+        elif message["type"] == "append_entries":
+            self.heartbeat_sent_at = time.monotonic()
         self._send_to(node.id, message)
         return True
 
@@ -108,11 +114,13 @@ class Raft:
         self._last_handover: tuple[str, int] | None = None
         """Which server last handed the leadership to this one, and for which term."""
         self._last_tick_at = self._grace_started_at = float("-inf")
+        self._planned_gap = TICK_INTERVAL_SECONDS
+        """How long after the last tick the next one is due."""
         self._conf = SyncObjConf(
             autoTick=False,
             raftMinTimeout=ELECTION_TIMEOUT_SECONDS[0],
             raftMaxTimeout=ELECTION_TIMEOUT_SECONDS[1],
-            appendEntriesPeriod=HEARTBEAT_SECONDS,
+            appendEntriesPeriod=_MIN_HEARTBEAT_SECONDS,
             leaderFallbackTimeout=LEADER_FALLBACK_SECONDS,
             appendEntriesUseBatch=True,
             dynamicMembershipChange=False,
@@ -152,19 +160,34 @@ class Raft:
         return peer in self._connected and self._last_message_at[peer] > cutoff
 
     def tick(self) -> None:
-        """Act on the time that has passed. Call this every `TICK_INTERVAL_SECONDS`."""
+        """Act on the time that has passed. Call this every `TICK_INTERVAL_SECONDS`, or as `plan_rest` says."""
         in_grace = self._update_freeze_grace(time.monotonic())
         if self.is_elected or (self.eligible and not in_grace):
             self._raft.doTick(0)
         if self.is_elected and not self.eligible:
             self.hand_over()
 
+    def plan_rest(self) -> float:
+        """Return how long the next tick may wait if the cluster has a healthy leader: until a heartbeat is to be sent,
+        or is overdue. Call this right after a tick, and tick earlier if a heartbeat arrives."""
+        if self.is_elected:
+            due = self._transport.heartbeat_sent_at + HEARTBEAT_SECONDS
+        else:
+            due = self._leader_heard_at + HEARTBEAT_SECONDS + TICK_INTERVAL_SECONDS
+        self._planned_gap = max(due - self._last_tick_at, TICK_INTERVAL_SECONDS)
+        return self._planned_gap
+
+    def _listened_until(self, now: float) -> float:
+        """Return `_listening_seconds` with the time since the last tick, as far as this server has slept by choice."""
+        return self._listening_seconds + min(now - self._last_tick_at, self._planned_gap)
+
     def _update_freeze_grace(self, now: float) -> bool:
         """Return whether this server was frozen until just now, and must first listen for the others."""
         gap = now - self._last_tick_at
+        was_frozen = self._planned_gap + MIN_FREEZE_SECONDS < gap < MAX_TOLERATED_FREEZE_SECONDS
+        self._listening_seconds = self._listened_until(now)
         self._last_tick_at = now
-        self._listening_seconds += min(gap, TICK_INTERVAL_SECONDS)
-        was_frozen = MIN_FREEZE_SECONDS < gap < MAX_TOLERATED_FREEZE_SECONDS
+        self._planned_gap = TICK_INTERVAL_SECONDS
         if was_frozen and now - self._grace_started_at > FREEZE_GRACE_INTERVAL_SECONDS:
             self._grace_started_at = now
             self._conf.leaderFallbackTimeout = LEADER_FALLBACK_SECONDS + gap
@@ -202,10 +225,10 @@ class Raft:
         validated = validate_message(message)
         kind = validated["type"]
         now = time.monotonic()
-        self._last_message_at[peer] = self._listening_seconds
+        self._last_message_at[peer] = self._listened_until(now)
         if kind == "append_entries":
             # followers send messages only to the leader
-            self._last_message_at = dict.fromkeys(self._last_message_at, self._listening_seconds)
+            self._last_message_at = dict.fromkeys(self._last_message_at, self._last_message_at[peer])
             if validated["term"] >= self.term:
                 self._leader_heard_at = now
                 self._ahead_since = None
@@ -231,7 +254,7 @@ class Raft:
         cut off, and the others ignore its requests for votes. There is no log that a restart could lose."""
         if self._ahead_since is None:
             self._ahead_since = now
-        elif now - self._ahead_since > HEARTBEAT_SECONDS and not self.is_elected:
+        elif now - self._ahead_since > _MIN_HEARTBEAT_SECONDS and not self.is_elected:
             self._ahead_since = None
             self._raft.destroy()
             self._raft = self._create_sync_obj()

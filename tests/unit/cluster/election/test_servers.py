@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import random
+from unittest.mock import Mock
 
 import pytest
 
 from dkronpy.cluster.election.claims import LEASE_FRESH_SECONDS, ClaimPolicy
 from dkronpy.cluster.election.election import BOOTSTRAP_WAIT_SECONDS
+from dkronpy.cluster.election.raft import HEARTBEAT_SECONDS
 from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS
 from dkronpy.storage.store.contract import is_lease_renewal
 from tests.conftest import seeds
@@ -60,6 +62,21 @@ def test_a_server_whose_watch_is_stuck_neither_follows_the_leader_nor_replaces_i
             assert not stuck.leadership._policy.is_following_leader(now())
             assert healthy.leadership._policy.is_following_leader(now())
         assert servers.terms[terms:] == []
+        await servers.close()
+
+    run(main())
+
+
+def test_settled_servers_only_act_for_heartbeats() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader, _ = await settled_follower(servers)
+        term = leader.election.raft.term
+        for server in servers.servers.values():
+            server.election.tick = Mock(wraps=server.election.tick)
+        await asyncio.sleep(100.5 * HEARTBEAT_SECONDS)
+        assert {server.election.tick.call_count for server in servers.servers.values()} <= {100, 101}
+        assert leader.election.raft.term == term
         await servers.close()
 
     run(main())
