@@ -14,7 +14,7 @@ from dkronpy.cluster.replication.diagnostics import KEY_MISMATCH_REASON
 from dkronpy.cluster.replication.rules import PeerStatus
 from dkronpy.cluster.rpc.channel import AuthenticationError, ChannelError, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer, WrongPeerError
-from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.cluster.rpc.endpoint import ChannelPool, RpcEndpoint
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
 
@@ -98,6 +98,8 @@ class PeerProbe:
         self._name = name
         self._members = members
         self._keys = keys
+        self.channels = ChannelPool(_ENDPOINT, name, keys)
+        """The channels for the regular requests, which change nothing and so can be repeated."""
         self.others: list[PeerStatus] = []
         """The servers that answered the last `refresh`."""
         self.unresponsive: list[str] = []
@@ -134,7 +136,10 @@ class PeerProbe:
         refusal = None
         try:
             async with asyncio.timeout(timeout_seconds):
-                reply = await _ENDPOINT.call(self.dialer, self._name, self._keys, name, address, request)
+                if isinstance(request, PeerStatusRequest | FingerprintRequest):
+                    reply = await self.channels.call(self.dialer, name, address, request)
+                else:
+                    reply = await _ENDPOINT.call(self.dialer, self._name, self._keys, name, address, request)
         except (ChannelError, ClientError, OSError) as error:
             unknown_path = isinstance(error, WSServerHandshakeError) and error.status == 404
             if unknown_path and self.alive_addresses().get(name) == address:

@@ -164,6 +164,7 @@ class Replication:
                 log.warning("this server may keep its seat in the store: %s", str(error) or "no answer in time")
 
     async def close(self) -> None:
+        await self.context.probe.channels.close()
         await self.context.store.close()
         await self.context.etcd.stop()
 

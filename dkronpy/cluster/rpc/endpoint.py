@@ -10,14 +10,21 @@ import inspect
 import logging
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final, NamedTuple
 
 from aiohttp import web
 
 from dkronpy.cluster.rpc import channel as channels
-from dkronpy.cluster.rpc.channel import MAX_FRAME_BYTES, ChannelError, KeyProvider, RpcChannel, message_stream
+from dkronpy.cluster.rpc.channel import (
+    MAX_FRAME_BYTES,
+    ChannelError,
+    KeyProvider,
+    RpcChannel,
+    message_stream,
+    primary_key,
+)
 from dkronpy.cluster.rpc.dialer import Dialer, WrongPeerError
 from dkronpy.cluster.rpc.tls import Handler, websocket_handler
 from dkronpy.core.values.units import TimeNs
@@ -120,3 +127,55 @@ class RpcEndpoint:
             channel.send(request)
             async with message_stream(channel) as responses:
                 return await anext(responses)
+
+
+# ---- Channels that stay open for the next request, because opening one costs five times as much as a request.
+
+MAX_CHANNEL_AGE_SECONDS: Final = 60.0
+"""Older channels are closed, so that a request soon shows if no new one could be opened."""
+
+
+class _KeptChannel(NamedTuple):
+    channel: RpcChannel[Any]
+    responses: AsyncGenerator[Any]
+    stack: AsyncExitStack
+    opened_at: float
+
+
+class ChannelPool:
+    """Calls an endpoint like `RpcEndpoint.call`, but reuses channels. A request may be sent twice."""
+
+    def __init__(self, endpoint: RpcEndpoint, name: str, keys: KeyProvider) -> None:
+        self._endpoint = endpoint
+        self._name = name
+        self._keys = keys
+        self._idle: dict[tuple[str, str, bytes | None], _KeptChannel] = {}
+        """The channels without a request in flight, by peer, address and key."""
+
+    async def call(self, dialer: Dialer, peer: str, address: str, request: object) -> Any:
+        await self.close(min_age_seconds=MAX_CHANNEL_AGE_SECONDS)
+        route = peer, address, primary_key(self._keys())
+        if (kept := self._idle.pop(route, None)) is not None:
+            with suppress(ChannelError):  # The peer may have restarted. A new channel shows what is wrong.
+                return await self._ask(route, kept, request)
+        stack = AsyncExitStack()
+        channel = await stack.enter_async_context(self._endpoint.connect(dialer, self._name, self._keys, address, peer))
+        responses = await stack.enter_async_context(message_stream(channel))
+        return await self._ask(route, _KeptChannel(channel, responses, stack, time.monotonic()), request)
+
+    async def _ask(self, route: tuple[str, str, bytes | None], kept: _KeptChannel, request: object) -> Any:
+        """Keep the channel only after a response. Otherwise a late one would be taken for that of the next request."""
+        try:
+            kept.channel.send(request)
+            response = await anext(kept.responses)
+            self._idle.setdefault(route, kept)
+            return response
+        finally:
+            if self._idle.get(route) is not kept:
+                await kept.stack.aclose()
+
+    async def close(self, min_age_seconds: float = 0.0) -> None:
+        """Close the idle channels of at least this age."""
+        limit = time.monotonic() - min_age_seconds
+        if old := [self._idle.pop(route) for route, kept in list(self._idle.items()) if kept.opened_at <= limit]:
+            await asyncio.gather(*(kept.stack.aclose() for kept in old))
