@@ -162,7 +162,7 @@ class LocalEtcd:
             "ETCD_PEER_TRUSTED_CA_FILE": certificates.AUTHORITIES_FILE_NAME,
             "ETCD_PEER_CLIENT_CERT_AUTH": "true",
             f"ETCD_{experimental}PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",  # connections may come through NAT
-            "ETCD_HEARTBEAT_INTERVAL": "250" if is_wan else "50",  # milliseconds
+            "ETCD_HEARTBEAT_INTERVAL": "250" if is_wan else "100",  # milliseconds
             "ETCD_ELECTION_TIMEOUT": "2500" if is_wan else "500",
             "ETCD_QUOTA_BACKEND_BYTES": str(self._settings.etcd_quota),
             "HTTPS_PROXY": proxy,
