@@ -11,6 +11,7 @@ from dkronpy.core.options.options import PluginDescription
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
 from dkronpy.plugins import packaged
+from dkronpy.util.periodic import aligned_delay
 from dkronpy.util.tasks import wait_for_event
 from dkronpy.util.threads import DaemonThreadPool
 
@@ -63,7 +64,7 @@ class ExecutorScanner:
     async def run(self) -> None:
         """Scan regularly until cancelled."""
         while True:
-            await wait_for_event(self._scan_requested, SCAN_INTERVAL_SECONDS)
+            await wait_for_event(self._scan_requested, aligned_delay(SCAN_INTERVAL_SECONDS))
             self._scan_requested.clear()
             if await self._scan():
                 self._on_change()

@@ -9,6 +9,7 @@ from typing import Final
 from dkronpy.agent.agent import Agent, BackgroundTask
 from dkronpy.cluster.metrics import Metrics, statsd
 from dkronpy.cluster.metrics.gauges import CertificateGauge, DiskGauges
+from dkronpy.util.periodic import aligned_delay
 
 LAG_PROBE_SECONDS: Final = 0.25
 """The measured lag of the event loop is at most this much shorter than its longest stall."""
@@ -45,7 +46,8 @@ class AgentWithMetrics(Agent):
         while True:
             max_lag = 0.0
             for _ in range(round(1 / LAG_PROBE_SECONDS)):
-                before = clock()
-                await asyncio.sleep(LAG_PROBE_SECONDS)
-                max_lag = max(max_lag, clock() - before - LAG_PROBE_SECONDS)
+                delay = aligned_delay(LAG_PROBE_SECONDS)
+                due = clock() + delay
+                await asyncio.sleep(delay)
+                max_lag = max(max_lag, clock() - due)
             self._metrics.loop_lag.set(max_lag)

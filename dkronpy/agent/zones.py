@@ -15,6 +15,7 @@ from dkronpy.core.values.zone_names import have_same_offsets, load_zone
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.periodic import aligned_delay
 
 log = logging.getLogger(__name__)
 
@@ -51,7 +52,7 @@ class ClusterZoneKeeper:
                 log.info("jobs without a time zone run in the cluster's, %s", logged)
                 for fault in self.faults():
                     log.warning("%s", fault)
-            await asyncio.sleep(CHECK_INTERVAL_SECONDS)
+            await asyncio.sleep(aligned_delay(CHECK_INTERVAL_SECONDS))
 
     async def update_record(self) -> None:
         """Store the leader's zone if the cluster has none. With a single server, the stored zone follows that server's

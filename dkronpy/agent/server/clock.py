@@ -15,6 +15,7 @@ from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs
+from dkronpy.util.periodic import aligned_delay
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +63,7 @@ class ServerClock:
             elif fault is None and was_skewed:
                 log.info("the clock agrees with the other servers' clocks again")
             was_skewed = fault is not None
-            await asyncio.sleep(COMPARISON_INTERVAL_SECONDS if has_peers else NO_PEER_RETRY_SECONDS)
+            await asyncio.sleep(aligned_delay(COMPARISON_INTERVAL_SECONDS if has_peers else NO_PEER_RETRY_SECONDS))
 
     async def _compare(self, timeout_seconds: float) -> bool:
         """Measure the clocks of all peers that answer in time. Return whether there are any peers."""

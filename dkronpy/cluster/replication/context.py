@@ -28,6 +28,7 @@ from dkronpy.core.model.nodes.store_id import generations_by_member
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.kinds import OnJoin
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.util.periodic import aligned_delay
 from dkronpy.util.tasks import wait_for_event
 
 log = logging.getLogger(__name__)
@@ -234,7 +235,7 @@ class ReplicationContext:
         self._woken.set()
 
     async def sleep(self, seconds: float) -> None:
-        await wait_for_event(self._woken, seconds)
+        await wait_for_event(self._woken, aligned_delay(seconds))
         self._woken.clear()
 
     @asynccontextmanager

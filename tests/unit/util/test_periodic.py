@@ -45,3 +45,18 @@ async def test_each_series_of_expected_errors_warns_once_and_other_errors_end_th
     with caplog.at_level(logging.WARNING), pytest.raises(KeyError):
         await run_periodically(work, 1, retry_on=OSError, warning="failed")
     assert caplog.messages == ["failed: a", "failed: c"]
+
+
+@on_virtual_clocks
+async def test_tasks_that_start_at_different_times_wake_together():
+    clock = asyncio.get_running_loop().time
+    start = clock()
+    calls = []
+
+    async def repeat(delay, interval):
+        await asyncio.sleep(delay)
+        await run_periodically(lambda: calls.append(round(clock() - start, 3)), interval, wait_first=True)
+
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(asyncio.gather(repeat(0, 1), repeat(0.3, 1), repeat(0.8, 2)), 3.5)
+    assert calls == [1, 1, 2, 2, 3, 3, 3]
