@@ -11,10 +11,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from pydantic import ValidationError
-
 from dkronpy.cluster.config import sources
 from dkronpy.cluster.config.keys import Backend, SettingGroup, SettingInfo, SettingKey, SettingsError, ValueKind
+from dkronpy.cluster.config.model import InvalidSettingsError
 from dkronpy.cluster.config.settings import SETTING_KEYS, Settings
 from dkronpy.cluster.config.sources import CONFIG_SUFFIXES, ConfigDiagnostics, RawSetting
 from dkronpy.cluster.config.tokens import TokenFile, read_tokens
@@ -67,7 +66,7 @@ def load(
     values: dict[str, Any] = {name.replace("-", "_"): item.value for name, item in raw.items()}
     try:
         settings = Settings.model_validate({**values, "tokens": tokens})
-    except ValidationError as error:
+    except InvalidSettingsError as error:
         raise SettingsError([*diagnostics.problems, *_describe_errors(error, raw)]) from None
     if diagnostics.problems:
         raise SettingsError(diagnostics.problems)
@@ -174,12 +173,9 @@ def _load_tokens(raw: RawSetting | None, diagnostics: ConfigDiagnostics) -> tupl
     return content.tokens
 
 
-def _describe_errors(error: ValidationError, raw: Mapping[str, RawSetting]) -> Iterator[str]:
-    """Yield a line for each of pydantic's errors, with the source of the value."""
-    for detail in error.errors(include_url=False, include_input=False):
-        if detail["type"] == "default_factory_not_called":
-            continue  # it depends on an invalid field, which has its own error
-        name = str(detail["loc"][0]).replace("_", "-") if detail["loc"] else ""
-        reason = detail.get("ctx", {}).get("error", detail["msg"])
+def _describe_errors(error: InvalidSettingsError, raw: Mapping[str, RawSetting]) -> Iterator[str]:
+    """Yield a line for each problem, with the source of the value."""
+    for field, message in error.problems:
+        name = field.replace("_", "-")
         source = raw[name].source if name in raw else name
-        yield from (f"{source}: {line}" if source else line for line in str(reason).split("\n"))
+        yield from (f"{source}: {line}" if source else line for line in message.split("\n"))

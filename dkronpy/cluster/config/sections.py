@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network
 from typing import Annotated
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, BaseModel, Field
-
 from dkronpy.cluster.config import values
 from dkronpy.cluster.config.keys import SettingGroup, SettingInfo, ValueKind
+from dkronpy.cluster.config.model import (
+    Parser,
+    SettingsModel,
+)
 from dkronpy.cluster.config.values import OptionalPath
-from dkronpy.core.values.units import DurationNs, parse_duration
+from dkronpy.core.values.units import HOUR, MINUTE, DurationNs
 
 # ---- The settings of notifications and reports. All of them are part of `Settings`.
 
@@ -21,7 +24,12 @@ SMTP_PORT = 25
 _notification_info = partial(SettingInfo, SettingGroup.NOTIFICATIONS, reloadable=True)
 
 
-class NotificationSettings(BaseModel):
+def _port_or_default(port: int) -> int:
+    return port or SMTP_PORT
+
+
+@dataclass(frozen=True, kw_only=True, init=False)
+class NotificationSettings(SettingsModel):
     """The settings of notifications and of reports after executions. Most come from Dkron, and have Dkron's names."""
 
     notify_after: Annotated[
@@ -32,7 +40,7 @@ class NotificationSettings(BaseModel):
             "DURATION",
             "how long to wait after a failure for others, so that one message can report them together",
         ),
-    ] = parse_duration("1m")
+    ] = MINUTE
     public_url: Annotated[
         str,
         values.web_address,
@@ -47,7 +55,7 @@ class NotificationSettings(BaseModel):
             "a monitor's URL that the leader calls each minute while the cluster schedules; set it on every server, in "
             "the environment or a file",
         ),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
 
     mail_host: Annotated[
         str,
@@ -60,7 +68,7 @@ class NotificationSettings(BaseModel):
     mail_port: Annotated[
         int,
         values.integer(0, 65535),
-        AfterValidator(lambda port: port or SMTP_PORT),
+        Parser(_port_or_default),
         _notification_info("PORT", "the port of the mail server; 0 means 25"),
     ] = SMTP_PORT
     mail_username: Annotated[str, _notification_info("NAME", "the user of the mail server, if it needs one")] = ""
@@ -69,7 +77,7 @@ class NotificationSettings(BaseModel):
         _notification_info(
             "PASSWORD", "that user's password; set it in the environment or a file, not in a flag", kind=ValueKind.EXACT
         ),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     mail_from: Annotated[str, _notification_info("ADDRESS", "the sender of this server's mail", "dkron@HOST")] = ""
     mail_helo: Annotated[
         str,
@@ -91,29 +99,29 @@ class NotificationSettings(BaseModel):
         str,
         values.secret_url,
         _notification_info("URL", "where to POST a report after each execution", legacy_name="webhook-url"),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     webhook_payload: Annotated[
         str,
         values.template,
         _notification_info("TEMPLATE", "the body of that request; without one, nothing is sent", kind=ValueKind.TEXT),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
         values.headers,
         _notification_info(
             "NAME:VALUE", "a header of that request; repeatable", legacy_name="webhook-header", kind=ValueKind.HEADERS
         ),
-    ] = Field(default=(), repr=False)
+    ] = field(default=(), repr=False)
     pre_webhook_endpoint: Annotated[
         str,
         values.secret_url,
         _notification_info("URL", "where to POST a report when an execution starts", legacy_name="pre-webhook-url"),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     pre_webhook_payload: Annotated[
         str,
         values.template,
         _notification_info("TEMPLATE", "the body of that request; without one, nothing is sent", kind=ValueKind.TEXT),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     pre_webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
         values.headers,
@@ -123,12 +131,12 @@ class NotificationSettings(BaseModel):
             legacy_name="pre-webhook-header",
             kind=ValueKind.HEADERS,
         ),
-    ] = Field(default=(), repr=False)
+    ] = field(default=(), repr=False)
     cronitor_endpoint: Annotated[
         str,
         values.secret_url,
         _notification_info("URL", "tell Cronitor at this address when an execution starts and ends"),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
 
 
 # ---- The settings for signing in: by OpenID Connect, or at a proxy in front of the servers.
@@ -136,7 +144,8 @@ class NotificationSettings(BaseModel):
 _sign_in_info = partial(SettingInfo, SettingGroup.SIGN_IN, reloadable=True)
 
 
-class SignInSettings(BaseModel):
+@dataclass(frozen=True, kw_only=True, init=False)
+class SignInSettings(SettingsModel):
     """Who may sign in to the servers, and how. Each server needs the same values."""
 
     oidc_issuer: Annotated[
@@ -153,7 +162,7 @@ class SignInSettings(BaseModel):
             "the cluster's secret there, if it has one; set it in the environment or a file, not in a flag",
             kind=ValueKind.EXACT,
         ),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     oidc_client_secret_file: Annotated[
         OptionalPath, _sign_in_info("FILE", "a file with that secret, read for each sign-in")
     ] = None
@@ -196,9 +205,9 @@ class SignInSettings(BaseModel):
     ] = ()
     session_lifetime: Annotated[
         DurationNs,
-        values.duration(parse_duration("1m")),
+        values.duration(MINUTE),
         _sign_in_info("DURATION", "how long a sign-in by OpenID Connect lasts"),
-    ] = parse_duration("12h")
+    ] = 12 * HOUR
 
     @property
     def has_sign_in(self) -> bool:

@@ -4,24 +4,37 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator
+from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
-from typing import Annotated, Any, Self, get_origin
+from typing import Annotated, Any
 from urllib.parse import urlsplit
-
-from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, ValidationInfo, model_validator
-from pydantic.fields import FieldInfo
 
 from dkronpy.cluster.config import keys, values
 from dkronpy.cluster.config.addresses import HostPort, parse_address, reachable_ip
 from dkronpy.cluster.config.keys import Backend, NetworkProfile, SettingGroup, SettingInfo, SettingKey, ValueKind
+from dkronpy.cluster.config.model import (
+    ComputedDefault,
+    DependentParser,
+    EarlierValues,
+    SettingField,
+)
 from dkronpy.cluster.config.sections import NotificationSettings, SignInSettings
 from dkronpy.cluster.config.tokens import FileToken
 from dkronpy.cluster.config.values import OptionalPath, Switch
 from dkronpy.cluster.discovery.providers import ProviderLookup
 from dkronpy.core.model.nodes.limits import parse_allowed_command
-from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE, DurationNs, format_duration, parse_duration, parse_size
+from dkronpy.core.values.units import (
+    DAY,
+    MINUTE,
+    SECOND,
+    UNLIMITED_AGE_OR_SIZE,
+    DurationNs,
+    format_duration,
+    parse_duration,
+    parse_size,
+)
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4
 
@@ -37,6 +50,9 @@ MIN_LOST_AFTER_NS = parse_duration("10s")
 MIN_STANDBY_AFTER_NS = parse_duration("10s")
 """A cluster may be without a leader for nearly this long when one fails."""
 
+_LOCAL_HTTP = HostPort("127.0.0.1", HTTP_PORT)
+_LOCAL_GOSSIP = HostPort("127.0.0.1", GOSSIP_PORT)
+
 _node_info = partial(SettingInfo, SettingGroup.NODE)
 _network_info = partial(SettingInfo, SettingGroup.NETWORK)
 _security_info = partial(SettingInfo, SettingGroup.SECURITY)
@@ -46,12 +62,20 @@ _logging_info = partial(SettingInfo, SettingGroup.LOGGING)
 _metrics_info = partial(SettingInfo, SettingGroup.METRICS)
 
 
-def _default_history(data: dict[str, Any]) -> str:
+def _default_node_name(_: EarlierValues) -> str:
+    return socket.gethostname()
+
+
+def _default_etcd_port(data: EarlierValues) -> int:
+    return etcd_port_for(data["rpc_port"] or RPC_PORT)
+
+
+def _default_history(data: EarlierValues) -> str:
     embedded = data.get("backend", Backend.EMBEDDED) is Backend.EMBEDDED
     return f"sqlite:{data['data_dir'] / 'history.db'}" if embedded else "store"
 
 
-def _default_advertise(data: dict[str, Any]) -> HostPort:
+def _default_advertise(data: EarlierValues) -> HostPort:
     """Return `bind_addr`, or this machine's likeliest address if that stands for all interfaces."""
     bind: HostPort = data["bind_addr"]
     if not bind.is_unspecified:
@@ -64,23 +88,25 @@ def etcd_port_for(rpc_port: int) -> int:
     return rpc_port + 1000 if rpc_port + 1000 <= 65535 else rpc_port - 1000
 
 
-def _parse_advertise(value: Any, info: ValidationInfo) -> Any:
-    bind: HostPort = info.data.get("bind_addr", HostPort("", GOSSIP_PORT))
+def _parse_advertise(value: Any, data: EarlierValues) -> Any:
+    bind: HostPort = data.get("bind_addr", HostPort("", GOSSIP_PORT))
     return parse_address(value, bind.port) if isinstance(value, str) else value
 
 
+@dataclass(frozen=True, kw_only=True, init=False)
 class Settings(SignInSettings, NotificationSettings):
     """A node's checked settings, with all defaults filled in and addresses resolved. Invalid values raise
-    pydantic.ValidationError, which `load` turns into SettingsError."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    InvalidSettingsError, which `load` turns into SettingsError."""
 
     server: Annotated[
         Switch, _node_info("", "run as a server: serve the HTTP API and take part in electing the leader")
     ] = False
     node_name: Annotated[
-        str, values.name, _node_info("NAME", "the node's name, unique in the cluster", "the host name")
-    ] = Field(default_factory=socket.gethostname, validate_default=True)
+        str,
+        values.name,
+        ComputedDefault(_default_node_name),
+        _node_info("NAME", "the node's name, unique in the cluster", "the host name"),
+    ]
     tags: Annotated[
         dict[str, str],
         values.tags,
@@ -91,35 +117,38 @@ class Settings(SignInSettings, NotificationSettings):
             reloadable=True,
             flag="tag",
         ),
-    ] = Field(default_factory=dict[str, str])
+    ] = field(default_factory=dict[str, str])
     region: Annotated[str, values.name, _node_info("NAME", "the node's region, also its tag region")] = "global"
     datacenter: Annotated[str, values.name, _node_info("NAME", "the node's data centre, also its tag dc")] = "dc1"
 
     http_addr: Annotated[
         HostPort, values.address(HTTP_PORT), _network_info("ADDR", "where a server's HTTP API listens")
-    ] = HostPort("127.0.0.1", HTTP_PORT)
+    ] = _LOCAL_HTTP
     bind_addr: Annotated[
         HostPort,
         values.address(GOSSIP_PORT),
         _network_info("ADDR", "where gossip listens; RPC listens on the same host"),
-    ] = HostPort("127.0.0.1", GOSSIP_PORT)
+    ] = _LOCAL_GOSSIP
     advertise_addr: Annotated[
         HostPort,
-        BeforeValidator(_parse_advertise),
+        DependentParser(_parse_advertise),
+        ComputedDefault(_default_advertise),
         _network_info("ADDR", "where other nodes reach this node's gossip", "bind-addr, or this machine's address"),
-    ] = Field(default_factory=_default_advertise)
+    ]
     rpc_port: Annotated[int, values.integer(0, 65535), _network_info("PORT", "where RPC listens")] = RPC_PORT
     advertise_rpc_port: Annotated[
         int,
         values.integer(0, 65535),
-        AfterValidator(lambda port, info: port or info.data.get("rpc_port", 0)),
+        DependentParser(lambda port, data: port or data.get("rpc_port", 0)),
+        ComputedDefault(lambda data: data["rpc_port"]),
         _network_info("PORT", "where other nodes reach this node's RPC; 0 means rpc-port", "rpc-port"),
-    ] = Field(default=0, validate_default=True)
+    ]
     etcd_port: Annotated[
         int,
         values.integer(1, 65535),
+        ComputedDefault(_default_etcd_port),
         _network_info("PORT", "where a server's own etcd listens for those of the others", "rpc-port + 1000"),
-    ] = Field(default_factory=lambda data: etcd_port_for(data["rpc_port"] or RPC_PORT))
+    ]
 
     http_token_file: Annotated[
         OptionalPath,
@@ -157,7 +186,7 @@ class Settings(SignInSettings, NotificationSettings):
         bytes | None,
         values.gossip_key,
         _security_info("KEY", "the cluster's key, from dkron keygen; encrypts gossip and authenticates nodes"),
-    ] = Field(default=None, repr=False)
+    ] = field(default=None, repr=False)
     allow_unencrypted: Annotated[Switch, _security_info("", "accept other nodes without a key")] = False
     allow_su: Annotated[
         tuple[str, ...] | None,
@@ -221,7 +250,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = ()
     retry_interval: Annotated[
         DurationNs, values.duration(1), _cluster_info("DURATION", "how long to wait between attempts of retry-join")
-    ] = parse_duration("30s")
+    ] = 30 * SECOND
     retry_max: Annotated[
         int,
         values.integer(0, 10**9),
@@ -239,7 +268,7 @@ class Settings(SignInSettings, NotificationSettings):
         DurationNs,
         values.duration(MIN_LOST_AFTER_NS),
         _cluster_info("DURATION", "how long a node may be out of contact before its runs count as lost; at least 10s"),
-    ] = parse_duration("2m")
+    ] = 2 * MINUTE
     standby_of: Annotated[
         tuple[str, ...],
         values.web_addresses,
@@ -247,7 +276,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = ()
     standby_token: Annotated[
         str, _cluster_info("TOKEN", "an admin's token of that cluster; set it in the environment or a file")
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     standby_after: Annotated[
         DurationNs,
         values.duration(0),
@@ -284,12 +313,13 @@ class Settings(SignInSettings, NotificationSettings):
     trigger_dir: Annotated[
         Path,
         values.path,
+        ComputedDefault(lambda data: data["data_dir"] / "trigger"),
         _storage_info(
             "DIR",
             "where a server looks for trigger files, DIR/JOB/trigger.json or .yaml; servers may share it",
             "DATA-DIR/trigger",
         ),
-    ] = Field(default_factory=lambda data: data["data_dir"] / "trigger")
+    ]
     backend: Annotated[
         Backend,
         values.choice(Backend, keys.BACKEND_ALIASES),
@@ -304,7 +334,7 @@ class Settings(SignInSettings, NotificationSettings):
     )
     etcd_quota: Annotated[
         int, values.size(MIN_ETCD_QUOTA_BYTES), _storage_info("SIZE", "how large that etcd's file may grow", "4GB")
-    ] = parse_size("4GB")
+    ] = 4 << 30
     backend_machine: Annotated[
         tuple[str, ...],
         _storage_info("ADDR", "an address of the store, in the form that docs/stores shows; repeatable"),
@@ -317,7 +347,7 @@ class Settings(SignInSettings, NotificationSettings):
             "that user's password, or a token; set it in the environment or a file, not in a flag",
             kind=ValueKind.EXACT,
         ),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     backend_sentinel_username: Annotated[
         str, _storage_info("NAME", "the user of Redis' Sentinels, if it is not the default user")
     ] = ""
@@ -326,7 +356,7 @@ class Settings(SignInSettings, NotificationSettings):
         _storage_info(
             "PASSWORD", "the password of Redis' Sentinels, if it is not backend-password", kind=ValueKind.EXACT
         ),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     backend_ca_file: Annotated[
         OptionalPath, _storage_info("FILE", "the CA to trust for TLS to the store; none means the system's CAs")
     ] = None
@@ -336,13 +366,14 @@ class Settings(SignInSettings, NotificationSettings):
     history: Annotated[
         str,
         values.history,
+        ComputedDefault(_default_history),
         _storage_info(
             "URL",
             "where finished executions are kept: sqlite:PATH, postgresql://…, mysql://… or mongodb://… (see "
             "docs/history.md), or store, the default of shared stores",
             "sqlite:DATA-DIR/history.db",
         ),
-    ] = Field(default_factory=_default_history, repr=False)
+    ] = field(repr=False)
     history_password: Annotated[
         str,
         _storage_info(
@@ -351,7 +382,7 @@ class Settings(SignInSettings, NotificationSettings):
             "not in a flag",
             kind=ValueKind.EXACT,
         ),
-    ] = Field(default="", repr=False)
+    ] = field(default="", repr=False)
     history_password_file: Annotated[
         OptionalPath, _storage_info("FILE", "a file with that password, read again for each new connection")
     ] = None
@@ -389,7 +420,7 @@ class Settings(SignInSettings, NotificationSettings):
         DurationNs | None,
         values.retention_age,
         _storage_info("DURATION", "how long the history keeps the audit log, or none"),
-    ] = parse_duration("365d")
+    ] = 365 * DAY
 
     log_level: Annotated[
         keys.LogLevel,
@@ -456,15 +487,7 @@ class Settings(SignInSettings, NotificationSettings):
     tokens: tuple[FileToken, ...] = ()
     """The tokens in `http_token_file`."""
 
-    @model_validator(mode="after")
-    def _check(self) -> Self:
-        problems = list(self._conflicts())
-        if problems:
-            raise ValueError("\n".join(problems))
-        return self
-
     def _conflicts(self) -> Iterator[str]:
-        """Yield a problem for each set of settings that don't work together."""
         if self.advertise_addr.is_unspecified:
             fix = "add --advertise-addr with an address of this machine"
             yield f"advertise-addr {self.advertise_addr}: other nodes can't reach that: {fix}"
@@ -565,18 +588,18 @@ class Settings(SignInSettings, NotificationSettings):
         return values.HISTORY_EXTRAS.get(self.history.partition(":")[0])
 
 
-def _kind(field: FieldInfo, info: SettingInfo) -> ValueKind:
+def _kind(setting: SettingField, info: SettingInfo) -> ValueKind:
     if info.kind is not None:
         return info.kind
-    if field.annotation is bool:
+    if setting.type is bool:
         return ValueKind.SWITCH
     kinds: dict[object, ValueKind] = {tuple: ValueKind.LIST, dict: ValueKind.TAGS}
-    return kinds.get(get_origin(field.annotation), ValueKind.ONE)
+    return kinds.get(setting.type, ValueKind.ONE)
 
 
-def _default_text(field: FieldInfo, info: SettingInfo) -> str:
+def _default_text(setting: SettingField, info: SettingInfo) -> str:
     """Return a field's default as users write it."""
-    default = field.default
+    default: Any = setting.declaration.default
     if info.default:
         return info.default
     if default is False:
@@ -587,11 +610,10 @@ def _default_text(field: FieldInfo, info: SettingInfo) -> str:
 
 
 def _describe_fields() -> Iterator[SettingKey]:
-    for field_name, field in Settings.model_fields.items():
-        for info in field.metadata:
-            if isinstance(info, SettingInfo):
-                name = field_name.replace("_", "-")
-                yield SettingKey(name, info.flag or name, _kind(field, info), info, _default_text(field, info))
+    for field_name, setting in Settings.model_fields().items():
+        for info in setting.find(SettingInfo):
+            name = field_name.replace("_", "-")
+            yield SettingKey(name, info.flag or name, _kind(setting, info), info, _default_text(setting, info))
 
 
 SETTING_KEYS = {key.name: key for key in _describe_fields()}
@@ -601,12 +623,11 @@ SETTING_KEYS = {key.name: key for key in _describe_fields()}
 def has_default(settings: Settings, name: str) -> bool:
     """Return whether the setting with this key has the value that it would get if it were not set."""
     attribute = name.replace("-", "_")
-    field = Settings.model_fields[attribute]
-    return getattr(settings, attribute) == field.get_default(call_default_factory=True, validated_data=vars(settings))
+    return getattr(settings, attribute) == Settings.model_fields()[attribute].default(vars(settings))
 
 
 def is_secret(name: str) -> bool:
-    return not Settings.model_fields[name.replace("-", "_")].repr
+    return not Settings.model_fields()[name.replace("-", "_")].declaration.repr
 
 
 def diff_settings(old: Settings, new: Settings) -> tuple[frozenset[str], frozenset[str]]:

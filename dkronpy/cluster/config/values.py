@@ -1,4 +1,4 @@
-"""Provides the pydantic validators that parse the text of settings. Each ValueError says what is allowed.
+"""Provides the parsers for the text of settings. Each ValueError says what is allowed.
 
 The input is a text, a list of texts, or for tags a list of `name=value`. Values that are already typed pass through."""
 
@@ -15,11 +15,12 @@ from pathlib import Path
 from typing import Annotated, Any, TypeAlias
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, BeforeValidator
-
 from dkronpy.cluster.config.addresses import HostPort, parse_address
 from dkronpy.cluster.config.go_template import parse_go_template
 from dkronpy.cluster.config.keys import did_you_mean
+from dkronpy.cluster.config.model import (
+    Parser,
+)
 from dkronpy.cluster.discovery.lines import is_provider_line, parse_line
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.options.processors import validate_syslog_address
@@ -59,23 +60,27 @@ HISTORY_EXTRAS = {
 """The schemes of databases that can hold the history, with the extra to install for each."""
 
 
-def _from_text(parse: Callable[[str], object], *, optional: bool = False) -> BeforeValidator:
-    """Return a validator that applies `parse` to a text. With `optional`, an empty text gives None."""
+def _from_text(parse: Callable[[str], object], *, optional: bool = False) -> Parser:
+    """Return a parser that applies `parse` to a text. With `optional`, an empty text gives None."""
 
     def validate(value: Any) -> Any:
         if optional and value == "":
             return None
         return parse(value) if isinstance(value, str) else value
 
-    return BeforeValidator(validate)
+    return Parser(validate)
 
 
-def _from_each_text(parse: Callable[[str], object]) -> BeforeValidator:
-    """Return a validator that applies `parse` to each text of a list."""
-    return BeforeValidator(lambda value: tuple(parse(item) if isinstance(item, str) else item for item in value))
+def _from_each_text(parse: Callable[[str], object]) -> Parser:
+    """Return a parser that applies `parse` to each text of a list."""
+
+    def parse_each(items: Iterable[object]) -> tuple[object, ...]:
+        return tuple(parse(item) if isinstance(item, str) else item for item in items)
+
+    return Parser(parse_each)
 
 
-def _matching(pattern: re.Pattern[str], requirement: str, *, allow_empty: bool = True) -> BeforeValidator:
+def _matching(pattern: re.Pattern[str], requirement: str, *, allow_empty: bool = True) -> Parser:
     def validate(text: str) -> str:
         if (text or not allow_empty) and not pattern.fullmatch(text):
             raise ValueError(f'"{text}" must be {requirement}')
@@ -91,10 +96,10 @@ def _switch(value: Any) -> Any:
     return on
 
 
-Switch: TypeAlias = Annotated[bool, BeforeValidator(_switch)]
+Switch: TypeAlias = Annotated[bool, Parser(_switch)]
 
 
-def integer(minimum: int, maximum: int) -> BeforeValidator:
+def integer(minimum: int, maximum: int) -> Parser:
     """Parse a whole number within bounds."""
 
     def parse(value: Any) -> Any:
@@ -104,10 +109,10 @@ def integer(minimum: int, maximum: int) -> BeforeValidator:
             raise ValueError(f'"{text}" must be a whole number from {minimum} to {maximum}')
         return int(match[1])
 
-    return BeforeValidator(parse)
+    return Parser(parse)
 
 
-def retention_limit(parse: Callable[[str], int], no_limit: int | None = None, unit: str = "") -> BeforeValidator:
+def retention_limit(parse: Callable[[str], int], no_limit: int | None = None, unit: str = "") -> Parser:
     """Parse how much the history keeps, or `none` for no limit. Rejects 0: it would keep nothing, but users may expect
     it to mean no limit. If there is a usual `unit`, also rejects a number without one: 90 seconds is not 90 days."""
 
@@ -123,7 +128,7 @@ def retention_limit(parse: Callable[[str], int], no_limit: int | None = None, un
             raise ValueError(f'"{value}" would keep nothing: write none for no limit')
         return amount
 
-    return BeforeValidator(validate)
+    return Parser(validate)
 
 
 retention_age = retention_limit(partial(parse_duration, years=True), unit="d")
@@ -138,7 +143,7 @@ def parse_count(text: str) -> int:
     return int(match[1])
 
 
-def choice(members: type[StrEnum], aliases: Mapping[str, str] | None = None) -> BeforeValidator:
+def choice(members: type[StrEnum], aliases: Mapping[str, str] | None = None) -> Parser:
     """Parse one of an enum's values or an alias, ignoring case."""
     names = {member.value: member for member in members}
     names |= {alias: members(name) for alias, name in (aliases or {}).items()}
@@ -151,10 +156,10 @@ def choice(members: type[StrEnum], aliases: Mapping[str, str] | None = None) -> 
             raise ValueError(f'"{value}" must be one of {allowed}{did_you_mean(value, names)}')
         return names[value.lower()]
 
-    return BeforeValidator(parse)
+    return Parser(parse)
 
 
-def duration(minimum: DurationNs = 0) -> BeforeValidator:
+def duration(minimum: DurationNs = 0) -> Parser:
     """Parse a duration of at least `minimum`. A value that is already an int is in nanoseconds."""
 
     def parse(value: Any) -> Any:
@@ -163,10 +168,10 @@ def duration(minimum: DurationNs = 0) -> BeforeValidator:
             raise ValueError(f'"{value}" is too short: it must be at least {format_duration(minimum)}')
         return ns
 
-    return BeforeValidator(parse)
+    return Parser(parse)
 
 
-def size(minimum: int) -> BeforeValidator:
+def size(minimum: int) -> Parser:
     """Parse a size of at least `minimum` bytes."""
 
     def parse(value: Any) -> Any:
@@ -175,15 +180,15 @@ def size(minimum: int) -> BeforeValidator:
             raise ValueError(f'"{value}" is too small: write at least {format_size(minimum)}')
         return amount
 
-    return BeforeValidator(parse)
+    return Parser(parse)
 
 
-def address(default_port: int) -> BeforeValidator:
+def address(default_port: int) -> Parser:
     """Parse an address to listen on."""
     return _from_text(lambda text: parse_address(text, default_port))
 
 
-def optional_address(default_port: int) -> BeforeValidator:
+def optional_address(default_port: int) -> Parser:
     """Parse an address to listen on; an empty text means none."""
     return _from_text(lambda text: parse_address(text, default_port), optional=True)
 
@@ -198,7 +203,7 @@ def parse_peer(value: str, default_port: int) -> HostPort:
     return address
 
 
-def peers(default_port: int, *, providers: bool = False) -> BeforeValidator:
+def peers(default_port: int, *, providers: bool = False) -> Parser:
     """Parse the addresses of other nodes, and with `providers` also discovery specifications (`provider=aws …`)."""
 
     def parse(item: str) -> object:
@@ -207,7 +212,7 @@ def peers(default_port: int, *, providers: bool = False) -> BeforeValidator:
     return _from_each_text(parse)
 
 
-def optional_peer(default_port: int) -> BeforeValidator:
+def optional_peer(default_port: int) -> Parser:
     """Parse the address of another program; an empty text means none."""
     return _from_text(lambda text: parse_peer(text, default_port), optional=True)
 
@@ -219,10 +224,10 @@ def parse_quantile(text: str) -> float:
     return float(text)
 
 
-quantiles = BeforeValidator(
-    lambda value: tuple(sorted({parse_quantile(part) if isinstance(part, str) else float(part) for part in value}))
-)
-"""Parse quantiles; sorts them and drops duplicates."""
+@Parser
+def quantiles(parts: Iterable[str | float]) -> list[float]:
+    """Parse quantiles; sorts them and drops duplicates."""
+    return sorted({parse_quantile(part) if isinstance(part, str) else float(part) for part in parts})
 
 
 @_from_each_text
@@ -234,13 +239,13 @@ def headers(text: str) -> tuple[str, str]:
     return header.strip(), value.strip()
 
 
-@AfterValidator
+@Parser
 def template(value: str) -> str:
     parse_go_template(value)
     return value
 
 
-@BeforeValidator
+@Parser
 def statsd_tags(value: Any) -> Any:
     for tag in value:
         if not _STATSD_TAG_PATTERN.fullmatch(str(tag)):
@@ -297,7 +302,7 @@ def history(value: str) -> str:
     return f"sqlite:{expand_path(rest)}"
 
 
-@BeforeValidator
+@Parser
 def origins(value: Any) -> Any:
     sites = tuple(str(item).lower().rstrip("/") for item in value)
     for site in sites:
@@ -312,13 +317,17 @@ def _web_address(value: Any) -> Any:
     return value.rstrip("/") if isinstance(value, str) else value
 
 
-web_address = BeforeValidator(_web_address)
+web_address = Parser(_web_address)
 """Parse the address of a web site, which may have a path; an empty text means none."""
-web_addresses = BeforeValidator(lambda value: tuple(_web_address(item) for item in value if item))
 issuer = _matching(_WEB_ADDRESS_PATTERN, "the provider's URL, such as https://login.example.com/realms/main")
 """Check the URL of an identity provider. Providers compare it as it is written, so a slash at its end stays."""
 header_name = _matching(_HEADER_NAME_PATTERN, "the name of a header, such as Remote-User")
 helo = _matching(_HELO_PATTERN, "the name of a host, such as cron1.example.com")
+
+
+@Parser
+def web_addresses(items: Iterable[str]) -> list[str]:
+    return [_web_address(item) for item in items if item]
 
 
 @_from_each_text
@@ -358,7 +367,7 @@ def parse_key(value: str) -> bytes:
 gossip_key = _from_text(lambda text: parse_key(text) or None)
 
 
-def allow_list(check: Callable[[str], object]) -> BeforeValidator:
+def allow_list(check: Callable[[str], object]) -> Parser:
     """Parse a list such as `allow-su`, where `none` allows nothing. `check` raises ValueError for an invalid entry."""
 
     def parse(value: Any) -> Any:
@@ -375,7 +384,7 @@ def allow_list(check: Callable[[str], object]) -> BeforeValidator:
             check(entry)
         return entries
 
-    return BeforeValidator(parse)
+    return Parser(parse)
 
 
 def check_executor(text: str) -> None:
@@ -391,7 +400,7 @@ def check_user(text: str) -> None:
         raise ValueError(f'"{text}" names a group: write only the user, who may have their own groups')
 
 
-@BeforeValidator
+@Parser
 def tags(value: Any) -> Any:
     if isinstance(value, dict):
         return value

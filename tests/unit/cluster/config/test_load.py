@@ -6,6 +6,7 @@ import argparse
 import base64
 import json
 import re
+from dataclasses import FrozenInstanceError
 from pathlib import Path
 
 import pytest
@@ -658,7 +659,7 @@ def test_settings_made_directly():
     found = Settings(server=True, http_addr=HostPort("127.0.0.1", 0), data_dir=Path("/x"), tags={"a": "b"})
     assert found.history_file == Path("/x/history.db")
     assert found.tags == {"a": "b"}
-    with pytest.raises(ValueError, match="frozen"):
+    with pytest.raises(FrozenInstanceError):
         found.server = False  # type: ignore[misc]
 
 
