@@ -51,7 +51,7 @@ def is_notable(state: JobState) -> bool:
     only looks at these."""
     has_trend = state.pace is not None and state.pace.noticed
     has_alerts = state.status not in _GOOD_STATUSES or state.outage or state.flapping or state.told or has_trend
-    return bool(has_alerts or state.purge or state.spent or state.early or state.leftovers)
+    return bool(has_alerts or state.purge or state.spent or state.early or state.leftovers or state.shadow_until)
 
 
 class StateTable(MutableMapping[str, JobState]):

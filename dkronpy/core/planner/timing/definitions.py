@@ -57,6 +57,7 @@ class JobDefinitions:
         """The zone of jobs that name none. If it changes, the schedules are out of date."""
         self.jobs: dict[str, Job] = {}
         """Adopted definitions."""
+        self.shadows: set[str] = set()
         self.states = StateTable.of(states)
         self.dependents: dict[str, set[str]] = {}
         """Dependent jobs by parent, according to their `current` definitions."""
@@ -91,7 +92,7 @@ class JobDefinitions:
             timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at
             key = timing, job.name <= cursor.job
             schedule, fire = firsts.get(key, (None, None))
-            if is_simple and schedule is not None and (fire is None or job.since < fire):
+            if is_simple and not job.shadow and schedule is not None and (fire is None or job.since < fire):
                 self.timeline.put_at(job, schedule, fire)
                 if number % _QUICK_JOBS_PER_YIELD:
                     continue
@@ -109,6 +110,7 @@ class JobDefinitions:
     def adopt(self, job: Job) -> None:
         """Schedule the job by this definition from the cursor on."""
         self.jobs[job.name] = job
+        (self.shadows.add if job.shadow else self.shadows.discard)(job.name)
         schedule = self.schedule(job)
         if schedule is None or (job.ephemeral and self.state(job.name).spent):
             self.timeline.remove(job.name)
@@ -118,6 +120,7 @@ class JobDefinitions:
     def forget(self, name: str) -> None:
         """Stop scheduling a deleted job."""
         self.jobs.pop(name, None)
+        self.shadows.discard(name)
         self.timeline.remove(name)
 
     def schedule(self, job: Job) -> Schedule | None:
