@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections.abc import Mapping, Sequence
 
 import msgspec
@@ -24,6 +23,7 @@ from dkronpy.cluster.leader.sessions import NodeSession, NodeSessions
 from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
 from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.cluster.metrics import LeaderView
+from dkronpy.cluster.metrics.busy_time import thread_busy_time
 from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import OutputChunk
@@ -204,7 +204,7 @@ class Leader:
             sessions = self.sessions.current()
             for node, inventory in scheduler.inbox.inventories:
                 self._history.add_inventory(node, inventory, now)
-            scheduler.load.observe(self._history.backlog, time.thread_time_ns())
+            scheduler.load.observe(self._history.backlog, thread_busy_time())
             step = plan(scheduler, now, self._committer.max_changes)
             if step is None:
                 wake_at = scheduler.wake_at(now)

@@ -91,6 +91,10 @@ class CheckResults(Collector):
 # ---- Gauges computed on each scrape: the leader's view of the cluster, the disk, certificates.
 
 
+MAX_JOBS_WITH_SERIES: Final = 100_000
+"""The series of this many jobs take 200 MB in each scrape."""
+
+
 class JobRows(Protocol):
     """The source of the jobs' metrics."""
 
@@ -123,7 +127,7 @@ class LeaderView:
         return [name for name, job in self.scheduler.jobs.items() if not job.shadow]
 
     def rows(self) -> list[JobRow]:
-        return self.statistics.rows(self.exported_jobs())
+        return self.statistics.rows(self.exported_jobs()[:MAX_JOBS_WITH_SERIES])
 
     def running(self) -> list[RunningRow]:
         return [RunningRow(run.job, run.id, run.fire, run.started) for run in self.scheduler.runs.dispatched()]

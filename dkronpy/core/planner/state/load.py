@@ -83,17 +83,17 @@ class Load:
         self._history_backlog = 0
         self._outage_backlog = 0
         """The part of the history's backlog that an outage has left. It must not delay runs."""
-        self._processor_time: DurationNs = 0
-        self._recent_processor_time = 0.0
+        self._busy_time: DurationNs = 0
+        self._recent_busy_time = 0.0
         self._recent_waits = defaultdict[Bottleneck, float](float)
 
-    def observe(self, history_backlog: int, processor_time: DurationNs) -> None:
-        """Note how many results wait for the history (0 during an outage), and the leader's total processor time."""
+    def observe(self, history_backlog: int, busy_time: DurationNs) -> None:
+        """Note how many results wait for the history (0 during an outage), and how long the leader has been busy."""
         self._outage_backlog = min(self._outage_backlog, history_backlog) if self._history_backlog else history_backlog
         self._history_backlog = history_backlog
         if self.since:
-            self._recent_processor_time += processor_time - self._processor_time
-        self._processor_time = processor_time
+            self._recent_busy_time += busy_time - self._busy_time
+        self._busy_time = busy_time
 
     def update(self, now: TimeNs) -> None:
         """Find the congested parts, before a step is planned."""
@@ -101,12 +101,12 @@ class Load:
         self._now = now
         if not self.since or elapsed > STALL_NS:
             self.since = 0
-            self._recent_processor_time = 0
+            self._recent_busy_time = 0
             self._recent_waits.clear()
         else:
             self._recent_waits[self.held_by or Bottleneck.LEADER] += elapsed
             decay = math.exp(-elapsed / _AVERAGING_NS)
-            self._recent_processor_time *= decay
+            self._recent_busy_time *= decay
             for bottleneck in self._recent_waits:
                 self._recent_waits[bottleneck] *= decay
         self.busy = Congestion(self._find_excess(1))
@@ -179,8 +179,8 @@ class Load:
         longest = max(waits, key=waits.__getitem__, default=Bottleneck.LEADER)
         total = sum(waits.values())
         # A server's own node and history share the leader's processor, so they look slow when that is used up.
-        if self._recent_processor_time >= 0.85 * total:
+        if self._recent_busy_time >= 0.85 * total:
             return Bottleneck.LEADER
         # A leader whose steps are full, but whose processor is mostly idle, waits for its commits.
-        is_idle = self._recent_processor_time < 0.5 * total
+        is_idle = self._recent_busy_time < 0.5 * total
         return Bottleneck.STORE if longest is Bottleneck.LEADER and is_idle else longest

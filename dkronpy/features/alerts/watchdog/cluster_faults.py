@@ -42,10 +42,7 @@ _BOTTLENECK_ADVICE: Final = {
         "The leader's processor is the limit. Run the jobs on other nodes than the servers, give the servers faster "
         "processors, or run the jobs less often."
     ),
-    Bottleneck.STORE: (
-        "The leader's store is the limit. Give it a faster disk and a faster network, and check that nothing else "
-        "keeps the leader's machine busy."
-    ),
+    Bottleneck.STORE: "The leader's store is the limit. Give it a faster disk and a faster network.",
     Bottleneck.HISTORY: "The run history is the limit. Give its database a faster disk or a larger machine.",
 }
 
