@@ -11,6 +11,7 @@ from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Jo
 from dkronpy.core.model.outage import NotifySettings, Urgency
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import explain_reason
+from dkronpy.core.planner.due import fires
 from dkronpy.core.planner.state import load
 from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import PendingDispatch, Step
@@ -188,6 +189,52 @@ def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:
     assert world.scheduler is not None
     assert not world.scheduler.load.is_behind
     assert all(state.early is None for state in world.store.states.values())
+
+
+def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fires, "MAX_SORTED_FIRES_PER_STEP", 20)
+    world = SlowWorld(2)
+    world.take_lead()
+    add_crowd(world, 200, schedule="2 * * * * *")
+    world.put(Job("urgent", 0, schedule="2 * * * * *", notify=URGENT))
+    world.advance(SECOND)
+    world.steps = 1
+    world.advance(3 * SECOND)
+    assert [key[0] for key in world.nodes["n1"].starts].index("urgent") < 10
+
+
+def test_a_new_leader_does_not_flood_the_nodes_with_old_fires() -> None:
+    world = SlowWorld(3)
+    world.take_lead()
+    for number in range(20):
+        world.put(Job(f"job-{number}", 0, schedule="* * * * * *", catchup=Catchup(600 * SECOND)))
+    world.advance(SECOND)
+    world.crash()
+    world.advance(50 * SECOND)
+    world.starts["n1"] = 3
+    world.take_lead()
+    world.advance(5 * SECOND)
+    assert world.most_runs < 100
+    world.finish()
+    check_all(world)
+
+
+def test_an_edit_loses_no_fire_of_the_second_in_which_the_last_leader_stopped() -> None:
+    world = SlowWorld(3)
+    world.take_lead()
+    add_crowd(world, 30)
+    world.advance(SECOND - TICK)
+    world.put(world.store.jobs["crowd-029"])
+    world.unseen.clear()
+    world.advance(TICK)
+    assert world.store.cursor is not None
+    assert "" < world.store.cursor.job < "crowd-029"
+    world.crash()
+    world.advance(40 * SECOND)
+    world.take_lead()
+    world.advance(SECOND)
+    world.finish()
+    check_all(world)
 
 
 def test_a_low_priority_does_not_starve() -> None:

@@ -81,26 +81,30 @@ class _Turns:
     step: Step
     now: TimeNs
     held_by: Bottleneck | None = None
+    is_sorted: bool = True
+    """Whether all due fires are in their lanes."""
 
     def take(self) -> Bottleneck | None:
         """Decide fires while the step has room. If all that are left have to wait, return what for."""
         scheduler = self.scheduler
         timeline = scheduler.timeline
         urgent = partial(is_urgent, job_of=scheduler.current, dependents=scheduler.dependents)
-        is_sorted = timeline.sort_due(self.now, MAX_SORTED_FIRES_PER_STEP, urgent)
+        self.is_sorted = timeline.sort_due(self.now, MAX_SORTED_FIRES_PER_STEP, urgent)
         timeline.open_lanes()
         while timeline.waiting and self.step.has_room(3):
             if timeline.turns >= OLDEST_FIRE_INTERVAL_TURNS and not self._must_wait(timeline.oldest().job, False):
                 timeline.turns = 0
                 fire = timeline.oldest()
             elif (fire := timeline.front(self._must_wait)) is None:
-                return self.held_by if is_sorted else None
+                return self.held_by if self.is_sorted else None
             timeline.turns += 1
             self._take_turn(fire)
             timeline.sort_due(self.now, 1, urgent)  # The job's next fire may be due, too.
         return None
 
     def _must_wait(self, job: Job, can_wait: bool) -> bool:
+        if can_wait and not self.is_sorted:  # An urgent fire may be among the rest.
+            return True
         load = self.scheduler.load
         congestion = load.busy if can_wait else load.swamped
         if congestion.bottleneck is None and not (congestion.nodes and self._needs_any(job, congestion.nodes)):

@@ -9,9 +9,10 @@ import pytest
 
 from dkronpy.cluster.election.claims import OutdatedEpochError, claim_leadership, write_back_runs
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.job_state import EarlyFires, JobState
 from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress, Cursor, RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror
@@ -123,7 +124,7 @@ def test_finished_and_cancelled_triggers_are_not_repeated() -> None:
     run(main())
 
 
-def test_a_backfill_continues_where_it_was() -> None:
+def test_a_backfill_continues_where_it_was_and_early_fires_are_not_repeated() -> None:
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
         await servers.wait_for_leader()
@@ -131,7 +132,8 @@ def test_a_backfill_continues_where_it_was() -> None:
         asked = Backfill(1, "me", 0, 9, BackfillPolicy.ALL, 1, (1, 2, 3, 4))
 
         def come(commit: int, started: int) -> None:
-            state = JobState(adopted=1, success_count=started, backfill=BackfillProgress(1, started))
+            early = EarlyFires(0, 0, pack_fires([5 + started]))
+            state = JobState(adopted=1, success_count=started, backfill=BackfillProgress(1, started), early=early)
             data.commit([], [Put(KEYS.state("a"), encode(state)), Put(KEYS.cursor(), encode(Cursor(5, "a", commit)))])
 
         data.commit([], [Put(KEYS.job("a"), encode(Job("a", 1))), Put(KEYS.backfill("a"), encode(asked))])
@@ -144,6 +146,7 @@ def test_a_backfill_continues_where_it_was() -> None:
         await servers.until(lambda: servers.leader() and servers.terms[-1][2] > led, 15)
         state = KEYS.state.decode(data.entries[KEYS.state("a")].value)
         assert (state.backfill.started, state.success_count) == (3, 1)
+        assert list(early_fires(state)) == [8]
         await servers.close()
 
     run(main())
