@@ -9,7 +9,8 @@ import asyncio
 from collections.abc import Callable
 
 from dkronpy.cluster.election.claims import LeadershipLostError
-from dkronpy.core.model.records import Cursor, Epoch
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.records import Cursor, Epoch, RunRecord
 from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Versioned
@@ -90,16 +91,29 @@ class Committer:
 
 
 def step_to_operations(step: Step, keys: Keys) -> list[Operation]:
-    """Return a step as operations on the store."""
+    """Return a step as operations on the store, and note its runs and states in `just_written` of their kinds."""
     operations: list[Operation] = []
 
     def change(key: str, value: object | None) -> None:
         operations.append(Delete(key) if value is None else Put(key, encode(value)))
 
+    runs: dict[bytes | str, RunRecord] = {}
     for (job, group), record in step.runs.items():
-        change(keys.run(job, group), record)
-    for name, encoded in step.encoded_states().items():
-        operations.append(Delete(keys.state(name)) if encoded is None else Put(keys.state(name), encoded))
+        if record is None:
+            operations.append(Delete(keys.run(job, group)))
+        else:
+            operations.append(put := Put(keys.run(job, group), encode(record)))
+            runs[put.value] = record
+    states: dict[bytes | str, JobState] = {}
+    encoded_states = step.encoded_states()
+    for name, state in step.states.items():
+        if state is None:
+            operations.append(Delete(keys.state(name)))
+        else:
+            operations.append(put := Put(keys.state(name), encoded_states[name]))
+            states[put.value] = state
+    keys.run.just_written = runs
+    keys.state.just_written = states
     for (name, group), trigger in step.triggers.items():
         change(keys.trigger(name, group), trigger)
     operations.extend(Delete(keys.kinds[kind].key(id)) for kind, id in step.handled_requests)

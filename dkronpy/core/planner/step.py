@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import MutableMapping
+from collections.abc import Mapping, MutableMapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -238,10 +238,10 @@ class Step:
         for key, run in self._runs.items():
             self.runs[key] = None if run is None else run.record
 
-    def encoded_states(self) -> dict[str, bytes | None]:
-        """Return `states` as JSON."""
+    def encoded_states(self) -> Mapping[str, bytes]:
+        """Return the JSON of the states that were put, by job."""
         self._measure_states()
-        return {name: state and self._encoded_states[name] for name, state in self.states.items()}
+        return self._encoded_states
 
     def _measure_states(self) -> None:
         for name, state in self._unmeasured_states.items():

@@ -7,7 +7,7 @@ import copy
 import enum
 import functools
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, Self, TypeVar
 from urllib.parse import quote, unquote
@@ -116,7 +116,9 @@ class RecordKind(ABC, Generic[Id, Record]):
         self.mirrored = mirrored
         self.correct_times = correct_times
         self.rename = rename
-        self.decode = msgspec.json.Decoder(record).decode
+        self.just_written: Mapping[bytes | str, Record] = {}
+        """The records of the leader's newest step by their JSON, so that its own mirror need not decode them."""
+        self._decoder = msgspec.json.Decoder(record)
         self._relative_path = path
         self._root: str | None = None
 
@@ -135,6 +137,10 @@ class RecordKind(ABC, Generic[Id, Record]):
         kind = copy.copy(self)
         kind._root = root
         return kind
+
+    def decode(self, value: bytes | str) -> Record:
+        known = self.just_written.get(value) if self.just_written else None
+        return self._decoder.decode(value) if known is None else known
 
     @abstractmethod
     def key(self, id: Id) -> str:

@@ -7,7 +7,10 @@ import pytest
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.leader.commit import Committer
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Epoch
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Versioned
@@ -32,6 +35,22 @@ async def test_a_replaced_leader_writes_nothing(kind: str, record: object, reaso
     with pytest.raises(LeadershipLostError, match=reason):
         await committer.commit(step)
     assert await store.get(keys.cursor()) == before
+
+
+async def test_a_server_reads_its_own_step_as_other_servers_do() -> None:
+    store, keys, other_keys = MemoryStore(), Keys("test", FEATURE_KINDS), Keys("test", FEATURE_KINDS)
+    await store.open()
+    step = Step(10, cursor=Cursor(1))
+    step.put_run(Run([Execution("job", 1, 1, "n1", env={"A": "b"})]))
+    for count in (1, 2):
+        step.put_state("job", JobState(success_count=count))
+    step.finalize()
+    await Committer(store, keys, Versioned(Epoch(1, "s1", 0), 0), None, lambda _: None).commit(step)
+    run, state = (entry.value for entry in await store.get_all([keys.run("job", 1), keys.state("job")]) if entry)
+    assert keys.run.decode(run) is step.runs["job", 1]
+    assert other_keys.run.decode(run) == step.runs["job", 1]
+    assert keys.state.decode(state) == other_keys.state.decode(state) == JobState(success_count=2)
+    assert keys.state.decode(encode(JobState(error_count=1))) == JobState(error_count=1)
 
 
 async def test_steps_down_if_the_store_takes_only_smaller_steps_than_planned() -> None:

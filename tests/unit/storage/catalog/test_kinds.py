@@ -46,7 +46,7 @@ def open_questions(kind):
     """Return what a kind names in its keys or fields, although its life cycle says that it names none."""
     words = {
         word.removesuffix("s")
-        for name in field_names(msgspec.inspect.type_info(kind.decode.__self__.type))
+        for name in field_names(msgspec.inspect.type_info(kind._decoder.type))
         for word in name.split("_")
     }
     if isinstance(kind, NumberedKind | LabelledKind | ExecutionKind):
