@@ -256,7 +256,7 @@ class Leader:
 
     def _on_folded(self, name: str, folded: DigestPosition) -> None:
         """Record which durations the history's statistics include, so that they can be dropped from the job's state."""
-        self._scheduler.digest_positions[name] = folded
+        self._scheduler.set_digest_position(name, folded)
         if name in self._scheduler.imported_runs:
             self._wake.set()
 

@@ -21,7 +21,6 @@ from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND, DurationNs, TimeNs
 from dkronpy.features.dashboard.api.last_day import LastDayCounters
-from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.history.contract import ExecutionQuery
 
 RESULT_STATES: Final = {
@@ -112,11 +111,10 @@ class PeriodCounter(ContextUser):
 
     def _find_shadows(self, period: Period, visibility: Visibility) -> dict[str, TimeNs]:
         """Return the jobs that were shadows in the period, and until when."""
-        ends = (
-            (name, period.until if stored.value.shadow else state_of(self._mirror, name).shadow_until)
-            for name, stored in visibility.jobs.items()
-        )
-        return {name: until for name, until in ends if until and until >= period.since}
+        ends = {name: state.shadow_until for name, state in self._mirror.notable_states.items()}
+        ends |= dict.fromkeys(self._mirror.shadows, period.until)
+        jobs = visibility.jobs
+        return {name: until for name, until in ends.items() if until and until >= period.since and name in jobs}
 
     async def _subtract_shadows(self, shadows: Mapping[str, int], skipped: int, bucket: Period) -> int:
         """Return a bucket's skipped fires minus the fires of shadows. Histories can't count by reason, only by job."""
