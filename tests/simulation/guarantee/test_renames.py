@@ -78,7 +78,8 @@ class LedgerNode:
 
     def send(self, message: messages.ToNode) -> None:
         if isinstance(message, messages.DispatchBatch):
-            self._start(message.orders[0].key, message.orders[0].config["command"])
+            for dispatch in message.orders:
+                self._start(dispatch.key, dispatch.config["command"])
         elif isinstance(message, messages.OutputStored):
             self._unstored.discard(message.key)
         elif isinstance(message, messages.ResultsStored):
