@@ -25,9 +25,8 @@ import time
 from array import array
 from collections import Counter
 from collections.abc import Generator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import NamedTuple
 
 from cluster import limit_time, prepared
 
@@ -78,28 +77,19 @@ def memory_mb(processes: Mapping[str, int]) -> dict[str, float]:
     return {name: sum(1 / users[page] for page in own) * PAGE_BYTES / 1e6 for name, own in pages.items()}
 
 
-class Usage(NamedTuple):
-    nanoseconds: int = 0
-    wake_ups: int = 0
+def cpu_seconds(pid: int) -> float:
+    """Read the process's clock, as clock_getcpuclockid(3) names it. It is the sum of schedstat over all threads, also
+    those that have ended."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
-def usage_by_thread(pid: int) -> dict[str, Usage]:
-    found = {}
+def sleeps_by_thread(pid: int) -> Counter[str]:
+    sleeps = Counter()
     for thread in Path(f"/proc/{pid}/task").iterdir():
-        try:
-            sleeps = (thread / "status").read_text().partition("\nvoluntary_ctxt_switches:")[2].split()[0]
-            found[thread.name] = Usage(int((thread / "schedstat").read_text().split()[0]), int(sleeps))
-        except (FileNotFoundError, ProcessLookupError):
-            continue  # the thread has just ended
-    return found
-
-
-def usage_since(before: Mapping[str, Usage], pid: int) -> Usage:
-    pairs = [(now, before.get(thread, Usage())) for thread, now in usage_by_thread(pid).items()]
-    return Usage(
-        sum(now.nanoseconds - then.nanoseconds for now, then in pairs),
-        sum(now.wake_ups - then.wake_ups for now, then in pairs),
-    )
+        with suppress(FileNotFoundError, ProcessLookupError):  # the thread has just ended
+            status = (thread / "status").read_text()
+            sleeps[thread.name] = int(status.partition("\nvoluntary_ctxt_switches:")[2].split()[0])
+    return sleeps
 
 
 # ---- The cases.
@@ -150,18 +140,20 @@ CASES = {case.__name__: case for case in (limits, agent, three, single)}
 
 
 def report(machines: Machines, seconds: float) -> None:
-    before = {pid: usage_by_thread(pid) for processes in machines.values() for pid in processes.values()}
+    before = {
+        pid: (cpu_seconds(pid), sleeps_by_thread(pid)) for processes in machines.values() for pid in processes.values()
+    }
     begun = time.monotonic()
     time.sleep(seconds)
-    used = {pid: usage_since(threads, pid) for pid, threads in before.items()}
     seconds = time.monotonic() - begun
+    rates = {
+        pid: (100 * (cpu_seconds(pid) - used) / seconds, (sleeps_by_thread(pid) - sleeps).total() / seconds)
+        for pid, (used, sleeps) in before.items()
+    }
     print(f"{'':<30}{'memory':>11}{'processor':>11}{'wake-ups':>11}")
     for machine, processes in machines.items():
         memory = memory_mb(processes)
-        rows = {
-            f"  {name}": (memory[name], used[pid].nanoseconds / 1e7 / seconds, used[pid].wake_ups / seconds)
-            for name, pid in processes.items()
-        }
+        rows = {f"  {name}": (memory[name], *rates[pid]) for name, pid in processes.items()}
         total = tuple(map(sum, zip(*rows.values(), strict=True)))
         for name, (megabytes, percent, wake_ups) in ({machine: total} | (rows if len(rows) > 1 else {})).items():
             print(f"{name:<30}{megabytes:>8.1f} MB{percent:>9.2f} %{wake_ups:>9.1f}/s")
