@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import functools
 import logging
-from collections.abc import Iterable, Mapping
+import os
+import sys
+import time
+from collections.abc import Callable, Iterable, Mapping
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any, Final
 
@@ -28,12 +31,24 @@ def offered(group: str, own: Iterable[EntryPoint] = ()) -> Mapping[str, EntryPoi
     built_in = {entry.name: entry for entry in own}
     installed: dict[str, EntryPoint] = {}
     try:
-        installed = {entry.name: entry for entry in entry_points(group=group)}
+        installed = {entry.name: entry for entry in _read_entry_points(entry_points, group, _installation_version())}
     except Exception as error:  # noqa: BLE001 -- one package with broken metadata hides all the others
         report(f"only dkronpy's own {group} can be used, because a package is broken: {error!r}")
     for name in built_in.keys() & installed.keys():
         report(f"{group} {name} of {package(installed[name])} is ignored: dkronpy has its own")
     return {**installed, **built_in}
+
+
+def _installation_version() -> object:
+    """Return a value that changes when a package is installed or removed, and with each call for a minute after that,
+    because the installer may not have finished."""
+    changes = tuple((path, os.path.getmtime(path)) for path in sys.path if os.path.exists(path))
+    return object() if any(time.time() - changed < 60 for _, changed in changes) else changes
+
+
+@functools.lru_cache(maxsize=8)  # Reading the files of all packages would be a third of an idle agent's work.
+def _read_entry_points(read: Callable[..., Iterable[EntryPoint]], group: str, _version: object) -> Iterable[EntryPoint]:
+    return read(group=group)
 
 
 def load(entry: EntryPoint, base: type[Any]) -> type[Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import re
 import threading
 
@@ -16,6 +17,8 @@ from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
+from dkronpy.plugins.found import EXECUTORS, offered
+from tests.support.packages import install
 
 
 def settings(*options):
@@ -93,3 +96,13 @@ async def test_an_unexpected_error_is_not_lost(monkeypatch):
     monkeypatch.setattr(found, "installed", lambda: 1 / 0)
     with pytest.raises(ZeroDivisionError):
         await ExecutorScanner(lambda name: True, lambda: None).scan_at_start()
+
+
+def test_packages_are_read_again_after_a_slow_installation(tmp_path, monkeypatch: pytest.MonkeyPatch) -> None:
+    os.utime(tmp_path, (0, 0))
+    monkeypatch.setattr("sys.path", [str(tmp_path)])
+    assert not offered(EXECUTORS)
+    install(tmp_path, "counting", "")
+    assert not offered(EXECUTORS)
+    (tmp_path / "counting-1.0.dist-info/entry_points.txt").write_text(f"[{EXECUTORS}]\ncount = counting:Count")
+    assert list(offered(EXECUTORS)) == ["count"]
