@@ -45,7 +45,7 @@ from dkronpy.util.garbage import freeze_and_enable_gc
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import flatten_exceptions, start_critical_task
 from dkronpy.util.threads import DaemonThreadPool
-from dkronpy.util.tls.pem import BadCertificateError
+from dkronpy.util.tls.port import BadCertificateError
 
 log = logging.getLogger(__name__)
 

@@ -5,19 +5,20 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Coroutine
 from contextlib import AsyncExitStack
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.rpc import tls
-from dkronpy.cluster.rpc.tls import RpcTls
 from dkronpy.core.model.faults import StartError
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.requests import MAX_HEADER_BYTES
 from dkronpy.util.net.sockets import ALL_INTERFACES, bind_socket
 from dkronpy.util.tls.port import CertificateReloader, PortGuard, TlsPort, install_guard
+
+if TYPE_CHECKING:
+    from dkronpy.cluster.rpc.certificates import RpcTls
 
 log = logging.getLogger(__name__)
 
@@ -74,8 +75,10 @@ class NodeCertificates:
         """Raises BadCertificateError."""
         self.rpc: RpcTls | None = None
         if settings.rpc_cert_file and settings.rpc_key_file and settings.rpc_ca_file:
+            from dkronpy.cluster.rpc.certificates import load_rpc_tls
+
             paths = (settings.rpc_cert_file, settings.rpc_key_file, settings.rpc_ca_file)
-            self.rpc = tls.load_rpc_tls(*paths, optional=settings.rpc_tls_optional)
+            self.rpc = load_rpc_tls(*paths, optional=settings.rpc_tls_optional)
         self.by_port = {port: used for port, used in (("rpc", self.rpc), ("http", api)) if used is not None}
 
     def faults(self) -> list[str]:

@@ -25,8 +25,8 @@ from dkronpy.api.base.responses import HttpError
 from dkronpy.cluster.config import Settings
 from dkronpy.util.loops import canonical_name, is_ip_address
 from dkronpy.util.tls.outgoing import default_context
-from dkronpy.util.tls.pem import BadCertificateError, PemFile, check_validity_period
-from dkronpy.util.tls.port import CertificateExpiry, CertificateReloader
+from dkronpy.util.tls.pem import PemFile, check_validity_period
+from dkronpy.util.tls.port import BadCertificateError, CertificateExpiry, CertificateReloader
 
 log = logging.getLogger(__name__)
 

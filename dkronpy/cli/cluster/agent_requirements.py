@@ -14,15 +14,16 @@ from typing import Final
 from dkronpy.cli.base.context import CommandError
 from dkronpy.cluster.config import Backend, Settings
 
-_LIBRARIES_BY_MODULE: Final = {"ctypes": "libffi", "sqlite3": "SQLite"}
+_LIBRARIES_BY_MODULE: Final = {"ctypes": "libffi"}
 """Modules that a Python lacks if it was built without the headers of these libraries."""
+_SERVER_LIBRARIES_BY_MODULE: Final = {"sqlite3": "SQLite"}
 _PROC_FILES: Final = ("/proc/self/stat", "/proc/self/mounts", "/proc/sys/kernel/random/boot_id")
 _MIN_SQLITE_VERSION: Final = (3, 25)  # the first with window functions
 
 
 def check_requirements(settings: Settings) -> None:
     """Raise a CommandError that says what is missing and how to get it, unless all requirements are met."""
-    for module, library in _LIBRARIES_BY_MODULE.items():
+    for module, library in (_LIBRARIES_BY_MODULE | (_SERVER_LIBRARIES_BY_MODULE if settings.server else {})).items():
         try:
             import_module(module)
         except ImportError as error:

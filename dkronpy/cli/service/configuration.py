@@ -22,8 +22,8 @@ from dkronpy.cluster.config.addresses import reachable_ip
 from dkronpy.cluster.config.loading import CONFIG_FILE_KEY
 from dkronpy.cluster.config.settings import SETTING_KEYS
 from dkronpy.cluster.config.tokens import find_write_token
+from dkronpy.cluster.rpc.certificates import load_rpc_tls
 from dkronpy.cluster.rpc.join_token import JoinToken, redeem_join_token
-from dkronpy.cluster.rpc.tls import load_rpc_tls
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.util.files.text import read_text
 from dkronpy.util.tls.pem import PemFile

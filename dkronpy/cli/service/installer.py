@@ -32,7 +32,7 @@ from dkronpy.cluster.node.local_status import read_local_nodes
 from dkronpy.cluster.replication.data_directory import ReplicationError
 from dkronpy.cluster.replication.etcd.process import find_program
 from dkronpy.cluster.rpc.join_token import JoinError, JoinToken
-from dkronpy.util.tls.pem import BadCertificateError
+from dkronpy.util.tls.port import BadCertificateError
 
 _WAIT_SECONDS: Final = 120.0
 _POLL_INTERVAL_SECONDS: Final = 0.25

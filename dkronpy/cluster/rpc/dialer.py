@@ -7,14 +7,18 @@ import logging
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING
 
 import aiohttp
 from aiohttp import ClientError, ClientSession, ClientWebSocketResponse, WSServerHandshakeError
 
 from dkronpy.cluster.rpc.channel import ChannelError
-from dkronpy.cluster.rpc.tls import NO_CERTIFICATE_STATUS, RpcTls
+from dkronpy.cluster.rpc.tls import NO_CERTIFICATE_STATUS
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.tls.outgoing import explain_connection_error
+
+if TYPE_CHECKING:
+    from dkronpy.cluster.rpc.certificates import RpcTls
 
 log = logging.getLogger(__name__)
 

@@ -13,10 +13,10 @@ from typing import Final, Self
 
 import msgspec
 
+from dkronpy.cluster.rpc.certificates import RpcTls
 from dkronpy.cluster.rpc.channel import AuthenticationError, ChannelError
 from dkronpy.cluster.rpc.dialer import Dialer, open_session, rpc_timeout
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.cluster.rpc.tls import RpcTls
 
 PATH: Final = "/lanes/join/{name}"
 TIMEOUT_SECONDS: Final = 10.0

@@ -9,9 +9,7 @@ from typing import NamedTuple
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
-
-class BadCertificateError(Exception):
-    """A certificate file can't be used. The message names the file and says how to fix it."""
+from dkronpy.util.tls.port import BadCertificateError, format_utc_time
 
 
 class PemFile(NamedTuple):
@@ -59,7 +57,3 @@ def check_validity_period(label: str, certificate: x509.Certificate) -> None:
     if now < begins:
         problem = f"is not valid before {format_utc_time(begins)}, and it is {format_utc_time(now)} on this node"
         raise BadCertificateError(f"{label} {problem}: wait, or correct the clock")
-
-
-def format_utc_time(moment: datetime) -> str:
-    return f"{moment:%Y-%m-%d %H:%M} UTC"

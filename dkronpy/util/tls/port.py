@@ -18,7 +18,6 @@ from aiohttp.typedefs import Handler
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import cancel_and_wait
 from dkronpy.util.threads import DaemonThreadPool
-from dkronpy.util.tls.pem import BadCertificateError, format_utc_time
 
 log = logging.getLogger(__name__)
 
@@ -124,6 +123,14 @@ RELOAD_INTERVAL_SECONDS = 5.0
 EXPIRY_WARNING_PERIOD = timedelta(days=14)
 """How long before a certificate expires the warnings begin."""
 REMINDER_INTERVAL_SECONDS = 86400.0
+
+
+class BadCertificateError(Exception):
+    """A certificate file can't be used. The message names the file and says how to fix it."""
+
+
+def format_utc_time(moment: datetime) -> str:
+    return f"{moment:%Y-%m-%d %H:%M} UTC"
 
 
 class CertificateExpiry(NamedTuple):

@@ -25,7 +25,7 @@ ONLY_FOR_SERVERS = {
     *("dkronpy.agent.server", "dkronpy.api", "dkronpy.features", "dkronpy.storage", "dkronpy.cli.jobs"),
     *("dkronpy.cluster.leader", "dkronpy.cluster.metrics", "dkronpy.cluster.replication"),
     *("dkronpy.core.planner", "dkronpy.core.schedule"),
-    *("croniter", "grpc", "holidays", "prometheus_client", "pydantic", "pysyncobj"),
+    *("croniter", "cryptography.x509", "grpc", "holidays", "prometheus_client", "pydantic", "pysyncobj", "sqlite3"),
 }
 
 

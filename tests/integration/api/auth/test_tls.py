@@ -19,7 +19,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from dkronpy.agent.listening import listen
 from dkronpy.api.auth.origin import ApiTls
 from dkronpy.client import AsyncClient, Client, ClientError, Refused, Untrusted
-from dkronpy.util.tls.pem import BadCertificateError
+from dkronpy.util.tls.port import BadCertificateError
 from tests.support.agents.api_node import api_node
 from tests.support.certificates import HOUR, Authority
 from tests.support.processes import HOST, free_port

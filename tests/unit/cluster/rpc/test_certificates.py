@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 
-from dkronpy.cluster.rpc.tls import RpcTls, RpcTlsFiles, load_credentials
-from dkronpy.util.tls.pem import BadCertificateError
+from dkronpy.cluster.rpc.certificates import RpcTls, RpcTlsFiles, load_credentials
+from dkronpy.util.tls.port import BadCertificateError
 from tests.support.certificates import HOUR, Authority
 from tests.support.mentions import Mentions
 
