@@ -67,7 +67,7 @@ class ExecutionManager(ExecutionListener):
         self._in_earlier_runners: set[str] = set()
         """The executions that earlier, still living runners had when this runner started."""
         self._with_directory: set[ExecutionKey] = set()
-        """The executions of this runner and of those whose directories must not be pruned."""
+        """The executions whose directories must not be pruned, including those of earlier runners."""
         self._with_new_output: dict[LocalExecution, float] = {}
         """The executions whose output the agent has yet to hear of, and from when on it may."""
         self._output_timer: asyncio.TimerHandle | None = None

@@ -56,7 +56,8 @@ class ExecutionReporter:
         self.executions.clear()
         for status in statuses:
             execution = self.executions[status.key] = previous.get(status.key, ExecutionReport())
-            execution.size = max(execution.size, status.size)
+            # The output of a result may be shorter than was announced, if a runner died with bytes in its memory.
+            execution.size = max(execution.size, status.size) if status.ended is None else status.ended.size
             execution.started = status.started
             execution.ended = status.ended
             execution.ends_with_agent = status.ends_with_agent

@@ -26,6 +26,7 @@ from dkronpy.core.model.nodes.messages import (
     DispatchBatch,
     DispatchRejected,
     ExecutionEnded,
+    ExecutionStatus,
     Inventory,
     KillExecution,
     LeaseGrant,
@@ -229,6 +230,19 @@ async def test_new_executors_need_a_new_session(node: Node) -> None:
     assert over.is_set()
     node.attach(Attach("second", 1, "s1"), messages.append, lambda: None)
     assert [message.executors for message in messages if isinstance(message, Inventory)] == [(), (count,)]
+
+
+async def test_a_result_with_less_output_than_was_announced_is_acknowledged(node: Node) -> None:
+    key = order(1).key
+    ended = ExecutionEnded(key, ExecutionState.LOST, 1, 2, size=4, tail=b"lost")
+    node._reporter.load([ExecutionStatus(key, 1, 500)])
+    node._reporter.load([ExecutionStatus(key, 1, 4, ended)])
+    messages: list[ToLeader] = []
+    node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
+    assert ended in messages
+    node.receive(OutputStored(key, 4))
+    node.receive(ResultsStored((key,)))
+    assert key not in node._executions
 
 
 async def test_results_follow_as_the_history_takes_them(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
