@@ -98,7 +98,7 @@ def slowest_answer(server: Agent) -> float:
 
 
 def watch(server: Agent, what: str, seconds: float) -> float:
-    """Print the server's share of a core, its longest stall and its memory after some seconds. Return the share."""
+    """Print the server's share of a core, its longest stall and its memory after some seconds. Return that in MB."""
     begun, processor, stall = time.monotonic(), cpu_seconds(server.process.pid), 0.0
     while time.monotonic() < begun + seconds:
         stall = max(stall, slowest_answer(server))
@@ -106,13 +106,14 @@ def watch(server: Agent, what: str, seconds: float) -> float:
     named = processes(server.process.pid, server.data)
     memory = ", ".join(f"{name} {proportional_mb(pid):,.0f} MB" for pid, name in named.items())
     print(f"{what}: {share:.0%} of a core, longest stall {stall:.2f} s; {memory}", flush=True)
-    return share
+    return proportional_mb(server.process.pid)
 
 
 def settle(server: Agent) -> None:
-    """Watch the server until it has read the jobs' statistics from the history."""
-    while watch(server, "  the next 10 s", 10) > 0.3:
-        pass
+    """Watch the server until its memory stops growing: it reads the jobs' statistics from the history at leisure."""
+    before = -math.inf
+    while (memory := watch(server, "  the next 10 s", 10)) > before + 2:
+        before = memory
 
 
 def measure(server: Agent, calls: list[Call], paths: list[str]) -> None:
@@ -148,7 +149,7 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=1_000_000)
     parser.add_argument("--spread", action="store_true")
     parser.add_argument("--get", nargs="+", default=[], metavar="PATH", help="also measure these requests")
-    parser.add_argument("--limit", type=int, default=600, help="seconds after which the program gives up")
+    parser.add_argument("--limit", type=int, default=1200, help="seconds after which the program gives up")
     options = parser.parse_args()
     limit_time(options.limit)
     calls: list[Call] = []

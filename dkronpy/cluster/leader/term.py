@@ -66,6 +66,7 @@ class LeaderTerm:
             await self._lead()
             while not self._stopping:
                 gc.collect()
+                await asyncio.sleep(0)
                 await self._lead()
         finally:
             asyncio.get_running_loop().call_later(_COLLECTION_DELAY_SECONDS, gc.collect)

@@ -137,6 +137,7 @@ class SchedulerState(JobDefinitions):
             if run.dependents:
                 self.ended_runs.append(key)
             self.unarchived.extend(execution for execution in executions if execution.state.is_final)
+        yield
         self.jobs.update(snapshot.jobs)
         for name, edits in snapshot.edits.items():
             self.jobs.pop(name, None)

@@ -168,7 +168,8 @@ class Mirror:
         self.rollback: rollback.StoreRollback | None = None
         """What the store lost when it was restored to an older state, until a leader has written it back."""
         self._emptied = False
-        self._is_compiling = False
+        self._progress = ""
+        """What a load that goes well is busy with, as a message for users."""
         self._renumbered = False
         """Whether `renumber` was called since the watch began."""
         self._retry_requested = asyncio.Event()
@@ -228,8 +229,8 @@ class Mirror:
         """A message for users that says why the mirror may be out of date, or None if it is current."""
         if self.healthy:
             return None
-        if self._is_compiling:
-            return "complex schedules and large calendars are still being compiled"
+        if self._progress:
+            return self._progress
         return EMPTY_STORE_MESSAGE if self._emptied else "the store can't be read"
 
     async def wait_until_absent(self, kind: RecordKind[Id, Record], id: Id) -> None:
@@ -302,6 +303,7 @@ class Mirror:
                 log.warning("loading everything from the store again: %s", error)
             except contract.StoreUnavailableError as error:
                 self.healthy = False
+                self._progress = ""
                 delay = backoff.next_delay()
                 log.debug("the store can't be watched: %s; trying again in %.1f s", error, delay)
                 await wait_for_event(self._retry_requested, delay)
@@ -333,6 +335,8 @@ class Mirror:
                 first_revision = page.revision if first_revision is None else first_revision
                 if is_first:
                     self._apply(page.entries)
+                    if page.more:
+                        self._progress = "the jobs are still being loaded from the store"
                     await asyncio.sleep(0)
                 else:
                     entries |= {entry.key: entry for entry in page.entries}
@@ -343,10 +347,10 @@ class Mirror:
         # The pages were read at different revisions. Only a watch from the first page's revision misses nothing.
         self.revision = first_revision or 0
         # Only a healthy server leads. It may have to catch up on hours, so none of its calendars may be out of date.
-        self._is_compiling = True
+        self._progress = "complex schedules and large calendars are still being compiled"
         await self.compiler.pending_calendars.wait()
         await self.compiler.pending_jobs.wait()
-        self._is_compiling = False
+        self._progress = ""
         self.healthy = True
         self._wake_waiters()
         self.loaded.set()

@@ -39,6 +39,8 @@ async def test_the_first_load_does_not_block_other_tasks(monkeypatch: pytest.Mon
     seen: set[int] = set()
     while not mirror.loaded.is_set():
         seen.add(len(mirror.jobs))
+        assert not mirror.jobs or "being loaded" in mirror.fault
+        assert mirror.revision == 0
         await asyncio.sleep(0)
     assert len(seen) >= 3
     assert (len(mirror.jobs), mirror.revision) == (count, store.data.revision)
