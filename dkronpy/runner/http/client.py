@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import resource
 from collections import defaultdict
 from collections.abc import Callable
@@ -28,6 +29,7 @@ _SENDER_MODULES: Final = (
     "dkronpy.runner.system.pattern_search",
     *(f"dkronpy.runner.http.{name}" for name in ("progress", "request", "connections", "sender")),
 )
+_NOTE_DELAY_SECONDS: Final = 2.0  # The output of an unfinished run needs a file, which a burst should not pay for.
 _IMPORT_THREAD: Final = DaemonThreadPool("the files of aiohttp")
 
 
@@ -54,10 +56,8 @@ class HttpJobClient:
         key = (*_find_host(split_url(config.url)[0]), config.max_calls > 0)
         queue = self._queues[key]
         limit = min(config.max_calls or MAX_CALLS_PER_HOST, self._max_descriptors)
-        if len(queue) >= limit:
-            write(format_note(f"waiting behind {len(queue)} calls to the same host, which takes {limit} at a time"))
         try:
-            await queue.enter(limit)
+            await (queue.enter(limit) if len(queue) < limit else _enter_with_note(queue, limit, write))
             try:
                 return await sender.call(config, webhook_id, write, piece_bytes)
             finally:
@@ -76,6 +76,16 @@ class HttpJobClient:
 
         self._sender = self._sender or HttpSender(self._max_descriptors)
         return self._sender
+
+
+async def _enter_with_note(queue: HostQueue, limit: int, write: Callable[[bytes], None]) -> None:
+    """Wait for a turn. If that takes a while, say why in the output."""
+    note = format_note(f"waiting behind {len(queue)} calls to the same host, which takes {limit} at a time")
+    timer = asyncio.get_running_loop().call_later(_NOTE_DELAY_SECONDS, write, note)
+    try:
+        await queue.enter(limit)
+    finally:
+        timer.cancel()
 
 
 @lru_cache(maxsize=1000)
