@@ -37,7 +37,7 @@ KEPT_UP = 2.0
 """Unless runs pile up, they are recorded within this many seconds of their fire."""
 PATIENCE = 30
 """Seconds to wait for the records of the last fires."""
-SLOWEST_CREATION = 400
+SLOWEST_CREATION = 200
 """New jobs begin at the time at which they exist, if only so many are created each second."""
 WARM_UP = 4
 """Seconds for which new jobs run before they are measured."""

@@ -23,7 +23,7 @@ from dkronpy.storage.history.sqlite.connection import ConnectionWork, WorkOutcom
 log = logging.getLogger(__name__)
 
 LOAD_WINDOW_SECONDS: Final = 5.0
-BUSY_CPU_SECONDS: Final = 0.15
+BUSY_CPU_SECONDS: Final = 0.1
 """The process is needed if writing takes this much processor time within `LOAD_WINDOW_SECONDS`."""
 IDLE_AFTER_SECONDS: Final = 60.0
 """The process ends when it has not been needed for this long."""
