@@ -39,7 +39,7 @@ PATIENCE = 30
 """Seconds to wait for the records of the last fires."""
 SLOWEST_CREATION = 200
 """New jobs begin at the time at which they exist, if only so many are created each second."""
-WARM_UP = 4
+WARM_UP = 6
 """Seconds for which new jobs run before they are measured."""
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import logging
 import os
 import pickle
+import select
 import socket
 import subprocess
 import sys
@@ -46,6 +47,7 @@ class WritingProcess:
         self._identity = _identify(self._path)
         self._cleanup = ExitStack()
         self._channel: socket.socket | None = None
+        self._is_ready = False
         self._window_end = 0.0
         self._cpu_seconds = 0.0
         self._needed_until = 0.0
@@ -63,11 +65,15 @@ class WritingProcess:
 
     def commit(self, batch: Sequence[ConnectionWork]) -> list[WorkOutcome] | None:
         """Call `commit_batch` in the process. Return None if the caller has to do that, because the process is not
-        needed or has failed. A process that fails may have committed the batch."""
+        needed, is still starting, or has failed. A process that fails may have committed the batch."""
         if not self._earliest_start <= time.monotonic() < self._needed_until:
             return None
         try:
             channel = self._channel or self._start()
+            if not self._is_ready:
+                if not _has_data(channel):
+                    return None
+                self._is_ready = _receive(channel)
             channel.sendall(pickle.dumps(batch))
             outcomes, cpu_seconds = _receive(channel)
         except Exception as error:  # noqa: BLE001 -- no write may depend on the process
@@ -89,6 +95,7 @@ class WritingProcess:
     def close(self) -> None:
         """Kill the process and wait for its end. SQLite discards a transaction that it has not finished."""
         self._channel = None
+        self._is_ready = False
         self._cleanup.close()
 
     def _start(self) -> socket.socket:
@@ -113,6 +120,12 @@ def _identify(path: Path) -> str:
     return "-".join([__version__, *(str(os.stat(f"{path.resolve()}{end}").st_ino) for end in ("", "-wal", "-shm"))])
 
 
+def _has_data(channel: socket.socket) -> bool:
+    poll = select.poll()
+    poll.register(channel, select.POLLIN)
+    return bool(poll.poll(0))
+
+
 def _receive(channel: socket.socket) -> Any:
     with channel.makefile("rb") as stream:
         return pickle.load(stream)
@@ -127,6 +140,7 @@ def _serve(path: Path, identity: str, server_pid: int) -> None:
         for pragma in _PRAGMAS:
             connection.execute(f"PRAGMA {pragma}")
         channel = socket.socket(fileno=sys.stdin.fileno())
+        channel.sendall(pickle.dumps(True))  # It is ready.
         while (batch := _receive(channel)) and os.getppid() == server_pid:
             started = time.process_time()
             outcomes = commit_batch(connection, path, batch)

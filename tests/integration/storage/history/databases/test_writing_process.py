@@ -31,8 +31,9 @@ async def main():
     writing_process.BUSY_CPU_SECONDS = 0
     opened = history.SqliteHistory(pathlib.Path(sys.argv[1]))
     await opened.open()
-    for _ in range(2):
+    while not opened._database._process._is_ready:
         await opened.write([], [])
+        await asyncio.sleep(0.01)
     print(flush=True)
     await asyncio.Event().wait()
 
@@ -42,7 +43,7 @@ asyncio.run(main())
 
 @pytest.fixture
 def busy(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Makes one write enough to start the process for the next."""
+    """Makes one write enough to start the process with the next."""
     monkeypatch.setattr(writing_process, "BUSY_CPU_SECONDS", 0)
 
 
@@ -51,8 +52,11 @@ def writers(server: int | None = None) -> list[psutil.Process]:
 
 
 async def start_writer(history: SqliteHistory) -> psutil.Process:
-    for group in (T0, T0 + 1):
-        await history.write([ran("a", group)], [])
+    async def is_ready() -> bool:
+        await history.write([ran("a", T0), ran("a", T0 + 1)], [])
+        return history._database._process._is_ready
+
+    await eventually(is_ready, 60, "the process is ready")
     (writer,) = writers()
     return writer
 
@@ -117,9 +121,13 @@ async def test_the_server_survives_the_process(
 async def test_the_process_leaves_replaced_files_alone(path: Path, caplog: pytest.LogCaptureFixture) -> None:
     async with sqlite(path) as history:
         os.unlink(path)
-        for group in (T0, T0 + 1):
-            await history.write([ran("a", group)], [])
-        assert await history.count(ExecutionQuery()) == 2
+
+        async def has_failed() -> bool:
+            await history.write([ran("a", T0)], [])
+            return bool(caplog.records)
+
+        await eventually(has_failed, 60, "the process gives up")
+        assert await history.count(ExecutionQuery()) == 1
         assert not os.path.exists(path)  # noqa: ASYNC240
     assert [record.levelname for record in caplog.records] == ["WARNING"]
 
