@@ -7,6 +7,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
@@ -122,12 +123,9 @@ class LeaderView:
         load = self.scheduler.load
         return load.bottleneck if load.is_overloaded else None
 
-    def exported_jobs(self) -> list[str]:
-        """Return the names of all jobs except shadow jobs."""
-        return [name for name, job in self.scheduler.jobs.items() if not job.shadow]
-
     def rows(self) -> list[JobRow]:
-        return self.statistics.rows(self.exported_jobs()[:MAX_JOBS_WITH_SERIES])
+        exported = (name for name in self.scheduler.jobs if name not in self.scheduler.shadows)
+        return self.statistics.rows(islice(exported, MAX_JOBS_WITH_SERIES))
 
     def running(self) -> list[RunningRow]:
         return [RunningRow(run.job, run.id, run.fire, run.started) for run in self.scheduler.runs.dispatched()]
@@ -147,7 +145,7 @@ class LeaderGauges(Collector):
         unavailable = leader.history_unavailable_seconds()
         for name, help_text, value in (
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag_seconds),
-            ("dkron_jobs", "Scheduled jobs.", len(leader.exported_jobs())),
+            ("dkron_jobs", "Scheduled jobs.", len(scheduler.jobs) - len(scheduler.shadows)),
             ("dkron_queued_executions", "Retries that wait for their time.", len(scheduler.runs.retries)),
             ("dkron_groups_in_flight", "Runs that have not ended.", sum(map(len, scheduler.runs.in_flight.values()))),
             ("dkron_fires_waiting", "Fires that wait for their turn or for a node.", waiting),

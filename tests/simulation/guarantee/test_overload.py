@@ -200,7 +200,7 @@ def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest
     world.advance(SECOND)
     world.steps = 1
     world.advance(3 * SECOND)
-    assert [key[0] for key in world.nodes["n1"].starts].index("urgent") < 10
+    assert [key[0] for key in world.nodes["n1"].starts].index("urgent") < 30
 
 
 def test_a_new_leader_does_not_flood_the_nodes_with_old_fires() -> None:

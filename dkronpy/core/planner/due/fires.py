@@ -29,8 +29,8 @@ from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import MILLISECOND, TimeNs
 
-MAX_LAG_IN_ORDER_NS: Final = 250 * MILLISECOND
-"""Fires only overtake each other when the oldest has waited this long, or when a part of the cluster is busy."""
+MAX_LAG_IN_ORDER_NS: Final = 300 * MILLISECOND
+"""Fires only overtake each other when the oldest has waited this long, because that makes each decision slower."""
 MAX_SORTED_FIRES_PER_STEP: Final = 5000
 OLDEST_FIRE_INTERVAL_TURNS: Final = 10
 """One in this many turns goes to the oldest fire, whatever its lane, so that no job starves."""
@@ -39,27 +39,29 @@ MAX_FIRES_PER_RECORD: Final = 1000
 
 def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Decide the fires that are due, while the step and the cluster have room."""
-    held_by = None
-    if scheduler.timeline.is_due(now) and not scheduler.has_pending_adoption:
-        if not scheduler.timeline.waiting:
-            _decide_in_order(scheduler, step, now)
-        if scheduler.timeline.is_due(now) and step.has_room(2):
-            held_by = _Turns(scheduler, step, now).take()
-    scheduler.load.finish_step(has_due_fires=scheduler.timeline.is_due(now), held_by=held_by)
+    timeline = scheduler.timeline
+    head = timeline.peek()
+    if head is None or head[0] > now or scheduler.has_pending_adoption:
+        held_by = None
+    elif timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS:
+        held_by = _Turns(scheduler, step, now).take()
+    else:
+        held_by = _decide_in_order(scheduler, step, now)
+    scheduler.load.finish_step(has_due_fires=timeline.is_due(now), held_by=held_by)
 
 
-def _decide_in_order(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Decide due fires in the cursor's order, as long as the cluster keeps up."""
+def _decide_in_order(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
+    """Decide due fires in the cursor's order while the step has room. If the others have to wait, return what for."""
+    busy = scheduler.load.busy
     last: tuple[int, str] | None = None
-    while (head := scheduler.timeline.peek()) is not None and 0 <= now - head[0] < MAX_LAG_IN_ORDER_NS:
-        if scheduler.load.busy or not step.has_room(2):
-            break
+    while (head := scheduler.timeline.peek()) is not None and head[0] <= now and step.has_room(2) and not busy:
         fire, job, schedule = scheduler.timeline.pop()
         last = head
         if not _was_decided_early(scheduler, step, job.name, fire, passed=fire):
             apply_decision(scheduler, step, scheduler.exclusions.decide(job, schedule, fire, now, scheduler.pause), now)
     if last is not None:
         step.cursor = scheduler.cursor = replace(scheduler.cursor, time=last[0], job=last[1])
+    return (busy.bottleneck or Bottleneck.NODES) if busy else None
 
 
 def _was_decided_early(scheduler: SchedulerState, step: Step, name: str, fire: TimeNs, *, passed: TimeNs) -> bool:
@@ -81,6 +83,8 @@ class _Turns:
     step: Step
     now: TimeNs
     held_by: Bottleneck | None = None
+    cause: Obstacle | None = None
+    """What is noted for late fires, if the cluster is behind."""
     is_sorted: bool = True
     """Whether all due fires are in their lanes."""
 
@@ -90,6 +94,7 @@ class _Turns:
         timeline = scheduler.timeline
         urgent = partial(is_urgent, job_of=scheduler.current, dependents=scheduler.dependents)
         self.is_sorted = timeline.sort_due(self.now, MAX_SORTED_FIRES_PER_STEP, urgent)
+        self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
         timeline.open_lanes()
         while timeline.waiting and self.step.has_room(3):
             if timeline.turns >= OLDEST_FIRE_INTERVAL_TURNS and not self._must_wait(timeline.oldest().job, False):
@@ -175,10 +180,9 @@ class _Turns:
 
     def _with_cause(self, decision: Decision) -> Decision:
         """Return the decision with the note that the cluster is behind, if that is why it is late."""
-        load = self.scheduler.load
         is_late = decision.reason is None and self.now - decision.fire >= ON_TIME_TOLERANCE_NS
-        if load.is_behind and (is_late or decision.reason in TOO_LATE_REASONS):
-            return replace(decision, obstacle=Obstacle(behind=load.bottleneck))
+        if self.cause is not None and (is_late or decision.reason in TOO_LATE_REASONS):
+            return replace(decision, obstacle=self.cause)
         return decision
 
     def _remember(self, name: str, fires: Sequence[TimeNs]) -> None:

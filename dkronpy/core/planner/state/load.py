@@ -155,7 +155,7 @@ class Load:
     def finish_step(self, *, has_due_fires: bool, held_by: Bottleneck | None = None) -> None:
         """Note whether the step leaves due fires undecided."""
         self.since = (self.since or self._now) if has_due_fires else 0
-        self.held_by = held_by
+        self.held_by = held_by if has_due_fires else None
 
     @property
     def next_look(self) -> TimeNs:
