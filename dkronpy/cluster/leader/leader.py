@@ -49,7 +49,7 @@ EDIT_BATCH_DELAY_SECONDS = 0.05
 """Seconds between two steps that start nothing, while edits keep arriving."""
 STEP_INTERVAL_PER_RUN_SECONDS = 0.001
 MAX_STEP_INTERVAL_SECONDS = 0.04
-"""Steps that are not full are this far apart, depending on the number of runs. A commit costs as much as five runs."""
+"""The longest pause after a step that leaves no work undone. It pays, because a commit costs as much as five runs."""
 MAX_SESSION_WAIT_SECONDS = 0.2
 """How long a new leader waits for sessions with all nodes before it decides anything."""
 CHECK_INTERVAL_SECONDS = 1.0
@@ -214,9 +214,12 @@ class Leader:
             next_step_at = clock() + self._step_interval(now)
             await self._committer.commit(step)
             self._apply_step(step, sessions)
+            wait = next_step_at - clock()
             if scheduler.inbox.edits and not (step.dispatches or scheduler.backlogs):
-                next_step_at = clock() + EDIT_BATCH_DELAY_SECONDS
-            if (wait := self._until_next_fire(next_step_at - clock())) > 0:
+                wait = self._until_next_fire(EDIT_BATCH_DELAY_SECONDS)
+            elif not step.decided:  # Otherwise fires wait too, because one-time jobs may be due every millisecond.
+                wait = self._until_next_fire(wait)
+            if wait > 0:
                 await asyncio.sleep(wait)
 
     def _with_larger_spool(self, dispatch: PendingDispatch) -> PendingDispatch:

@@ -31,6 +31,7 @@ from dkronpy.core.model.nodes.messages import (
     DispatchBatch,
     DispatchRejected,
     ExecutionEnded,
+    ExecutionStarted,
     Inventory,
     LeaseGrant,
     LeaseRequest,
@@ -40,6 +41,8 @@ from dkronpy.core.model.nodes.messages import (
 from dkronpy.core.model.records import Epoch, TriggerRecord
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.planner.step import PendingDispatch
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import MILLISECOND, SECOND
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
@@ -200,21 +203,51 @@ async def test_small_orders_share_a_message() -> None:
         assert session.sent == [DispatchBatch("spool", orders)]
 
 
+async def dispatch_runs(bench: Bench, count: int) -> RecordingSession:
+    session = bench.attach()
+    await bench.ask_for_a_run()
+    for _ in range(count - 1):
+        await bench.ask()
+    await eventually(lambda: len(session.orders()) == count)
+    await asyncio.sleep(1)
+    return session
+
+
+@pytest.mark.parametrize(("count", "early_state"), [(3, ExecutionState.RUNNING), (100, ExecutionState.DISPATCHED)])
+@on_virtual_clocks
+async def test_many_starts_are_committed_later_than_a_few(count: int, early_state: ExecutionState) -> None:
+    async with leading() as bench:
+        session = await dispatch_runs(bench, count)
+        for run in session.orders():
+            bench.leader.sessions.receive(session, ExecutionStarted(run.key, time.time_ns()))
+        for seconds, state in ((0.5, early_state), (1, ExecutionState.RUNNING)):
+            await asyncio.sleep(seconds)
+            assert [run.state for run in bench.leader._resources.mirror.in_flight()] == [state] * count
+
+
 @on_virtual_clocks
 async def test_results_that_arrive_one_by_one_share_commits() -> None:
     async with leading() as bench:
-        session = bench.attach()
-        await bench.ask_for_a_run()
-        for _ in range(99):
-            await bench.ask()
-        await eventually(lambda: len(session.orders()) == 100)
-        await asyncio.sleep(1)
+        session = await dispatch_runs(bench, 100)
         commits_before = bench.leader._scheduler.cursor.commit
         for run in session.orders():
             bench.leader.sessions.receive(session, ExecutionEnded(run.key, ExecutionState.SUCCESS, 1, 2, 0))
             await asyncio.sleep(0.002)
         await eventually(lambda: not bench.leader._scheduler.runs)
         assert bench.leader._scheduler.cursor.commit - commits_before < 25
+
+
+@on_virtual_clocks
+async def test_fires_that_follow_each_other_closely_share_commits() -> None:
+    async with leading() as bench:
+        session = bench.attach()
+        first = time.time_ns() + 10 * SECOND
+        for number in range(100):
+            schedule = f"@at {format_rfc3339(first + 2 * number * MILLISECOND)}"
+            await bench.jobs.put(Job(f"job{number}", 0, schedule=schedule, executor="shell"), by="test")
+        await eventually(lambda: len(session.orders()) == 100)
+        assert sum(isinstance(message, DispatchBatch) for message in session.sent) < 25
+        assert max(run.decided_at - run.first.fire for run in bench.leader._scheduler.runs.values()) < SECOND // 20
 
 
 @on_virtual_clocks
