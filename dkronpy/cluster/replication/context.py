@@ -173,7 +173,7 @@ class ReplicationContext:
     @property
     def peers(self) -> list[PeerStatus]:
         """The other members of this etcd cluster that answered the last probe."""
-        return rules.find_peers(self.me, self.probe.others)
+        return rules.find_peers(self.membership, self.probe.others)
 
     @property
     def members(self) -> list[PeerStatus]:

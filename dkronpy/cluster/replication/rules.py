@@ -114,7 +114,7 @@ class PeerStatus(msgspec.Struct, frozen=True):
         return bool(self.cluster) and self.cluster == other.cluster and self.generation > other.generation
 
 
-def find_peers(me: PeerStatus, others: Sequence[PeerStatus]) -> list[PeerStatus]:
+def find_peers(me: PeerStatus | Membership, others: Sequence[PeerStatus]) -> list[PeerStatus]:
     """Return the servers that belong to the same etcd cluster."""
     return [other for other in others if me.era and other.era == me.era]
 

@@ -29,6 +29,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.requests import LeaderRequestWriter
 from dkronpy.storage.catalog.writing import JobError, JobNotFoundError
 from dkronpy.storage.store.contract import Guard, Put, Store, StoreError
+from dkronpy.util.periodic import aligned_delay
 from dkronpy.util.tasks import wait_for_event
 from dkronpy.util.threads import DaemonThreadPool
 
@@ -234,7 +235,7 @@ class TriggerWatcher:
                 if str(error) not in ("", self.fault):
                     log.warning("cannot handle trigger files, retrying: %s", ascii(str(error)))
                 self.fault = str(error)
-            await wait_for_event(self._wake, SCAN_INTERVAL_SECONDS)
+            await wait_for_event(self._wake, aligned_delay(SCAN_INTERVAL_SECONDS))
 
     async def scan(self) -> None:
         """Handle all files. Raises OSError or StoreError; the next scan then continues."""

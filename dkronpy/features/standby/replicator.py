@@ -24,6 +24,7 @@ from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.periodic import aligned_delay
 
 log = logging.getLogger(__name__)
 
@@ -87,7 +88,7 @@ class StandbyReplicator:
                     log.warning("can't follow the other cluster, trying again: %s", error)
                     self._start_over()
             is_catching_up = not complete or (pairing is not None and pairing.value.asked is not None)
-            await asyncio.sleep(CATCH_UP_INTERVAL_SECONDS if is_catching_up else SYNC_INTERVAL_SECONDS)
+            await asyncio.sleep(CATCH_UP_INTERVAL_SECONDS if is_catching_up else aligned_delay(SYNC_INTERVAL_SECONDS))
 
     def _start_over(self) -> None:
         self._downtime = rules.PeerDowntime()
