@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from dkronpy.core.model.nodes.messages import Dispatch, OutputGrew
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, OutputGrew
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.runner.protocol import RunnerStart
 from tests.integration.runner.conftest import Agent
@@ -62,3 +62,18 @@ async def test_an_agent_of_an_older_release_finds_the_output_in_a_file(agent: Ag
     await agent.runner._own._call(RunnerStart(0, [order]))
     ended = await agent.end(order.key)
     assert agent.runner.read(order.key, 0, 100) == (0, ended.tail) == (0, b"answer of /code/200")
+
+
+async def test_the_journal_takes_only_so_much_output_in_total(agent: Agent, url: str):
+    path = f"/{'x' * 7900}/200"
+    orders = [request(agent, url + path) for _ in range(2200)]
+    await agent.runner.start(orders)
+    await agent.until(lambda: sum(isinstance(event, ExecutionEnded) for event in agent.events) == len(orders))
+    assert os.listdir(agent.spool / "out")
+    await agent.kill_runner()
+    await agent.connect()
+    tails = [status.ended and status.ended.tail for status in agent.runner.initial_executions]
+    assert len(tails) == len(orders)
+    assert all(tail and tail.endswith(f"answer of {path}".encode()) for tail in tails)
+    await agent.runner.ack([order.key for order in orders])
+    assert not os.listdir(agent.spool / "out")
