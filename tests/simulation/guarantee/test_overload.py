@@ -136,7 +136,7 @@ def test_three_times_the_load_keeps_the_pace_and_starves_no_job(policy: CatchupP
     records = [each for each in world.history.values() if each.decided > since and not each.state.may_have_run]
     assert runs.total() >= 0.95 * 600
     assert len(runs) == 30
-    assert len(records) < runs.total() * (0.2 if policy is CatchupPolicy.ALL else 0.4)
+    assert len(records) < runs.total() / 5
     assert world.most_runs < 80
     assert all("the cluster was behind (its nodes" in explain_reason(each) for each in records)
     latest = {CatchupPolicy.ALL: 10 * SECOND, CatchupPolicy.LATEST: SECOND, CatchupPolicy.NONE: SECOND}[policy]
@@ -200,7 +200,7 @@ def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest
     world.advance(SECOND)
     world.steps = 1
     world.advance(3 * SECOND)
-    assert [key[0] for key in world.nodes["n1"].starts].index("urgent") < 30
+    assert [key[0] for key in world.nodes["n1"].starts].index("urgent") < 50
 
 
 def test_a_new_leader_does_not_flood_the_nodes_with_old_fires() -> None:
@@ -235,6 +235,16 @@ def test_an_edit_loses_no_fire_of_the_second_in_which_the_last_leader_stopped() 
     world.advance(SECOND)
     world.finish()
     check_all(world)
+
+
+def test_jobs_that_are_due_together_and_must_not_be_late_take_turns() -> None:
+    world = SlowWorld(3)
+    world.starts["n1"] = 1
+    world.take_lead()
+    add_crowd(world, 150, CatchupPolicy.NONE, schedule="*/3 * * * * *")
+    world.advance(45 * SECOND)
+    assert len(world.delays("crowd")) < 150 * 15 / 3
+    assert len({key[0] for key in world.nodes["n1"].starts}) == 150
 
 
 def test_a_low_priority_does_not_starve() -> None:

@@ -163,12 +163,13 @@ class _Turns:
         # the later ones either. Giving them up one by one, as each expires, would leave no time for runs.
         gives_up = first.reason is Reason.OUTSIDE_WINDOW and fire >= scheduler.load.since
         early = early_fires(scheduler.state(job.name))
-        for later in islice(iterate_fires(partial(next_fire, job, schedule), fire, now), MAX_FIRES_PER_RECORD):
+        overdue = list(islice(iterate_fires(partial(next_fire, job, schedule), fire, now), MAX_FIRES_PER_RECORD))
+        for later in overdue:
             if contains_fire(early, later):
                 break
             decision = scheduler.exclusions.decide(job, schedule, later, now, scheduler.pause)
             if decision.reason is None:
-                shares = gives_up and scheduler.exclusions.next_fire(job, schedule, later, early, now) is not None
+                shares = gives_up and later < overdue[-1]
             elif decision.reason in TOO_LATE_REASONS:
                 shares = first.reason in TOO_LATE_REASONS
             else:

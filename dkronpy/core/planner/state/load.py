@@ -61,7 +61,7 @@ class Congestion:
 class _NodeQueue:
     """The dispatches that a node has yet to start, oldest first."""
 
-    moved_at: TimeNs
+    moved_at: TimeNs = 0
     keys: list[ExecutionKey] = field(default_factory=list[ExecutionKey])
     recent_starts: float = 0
 
@@ -79,7 +79,7 @@ class Load:
         self.held_by: Bottleneck | None = None
         """Why the last step left due fires undecided although it had room for them."""
         self._now: TimeNs = 0
-        self._queues: dict[str, _NodeQueue] = {}
+        self._queues = defaultdict[str, _NodeQueue](_NodeQueue)
         self._history_backlog = 0
         self._outage_backlog = 0
         """The part of the history's backlog that an outage has left. It must not delay runs."""
@@ -139,9 +139,10 @@ class Load:
 
     def add_dispatch(self, key: ExecutionKey) -> None:
         node = key[3]
-        queue = self._queues.get(node)
-        if queue is None:
-            queue = self._queues[node] = _NodeQueue(self._now)
+        queue = self._queues[node]
+        if not queue.keys:  # An idle node may be much faster than its recent starts suggest.
+            queue.recent_starts = max(queue.recent_starts, MIN_NODE_QUEUE_DISPATCHES)
+            queue.moved_at = self._now
         queue.keys.append(key)
         self._check_node(node, queue)
 

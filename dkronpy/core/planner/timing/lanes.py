@@ -15,8 +15,8 @@ from dkronpy.core.values.units import SECOND, TimeNs
 MIN_CROWD_JOBS: Final = 200
 """When this many jobs with the same schedule and priority wait, further ones are a crowd, which others overtake."""
 MIN_WINDOW_TO_WAIT_NS: Final = 10 * SECOND
-RUNS_AFTER_MISS: Final = 4
-"""A job that has lost fires goes first for this many runs. So jobs take turns, and one record covers many fires."""
+RUNS_AFTER_MISS: Final = 8
+"""A job that has lost fires goes first for up to this many runs. So jobs take turns, and need few records."""
 
 _Position = tuple[TimeNs, str]
 
@@ -148,7 +148,10 @@ class LanedTimeline(FireTimeline):
         return None
 
     def note_miss(self, name: str) -> None:
-        self._claims[name] = max(self._claims.get(name, 0) + 1, RUNS_AFTER_MISS)
+        """Give the job a claim, or a higher one. If it has already run on its claim, others have their turn now."""
+        claim = self._claims.pop(name, 0)
+        if not 0 < claim < RUNS_AFTER_MISS:
+            self._claims[name] = max(claim + 1, RUNS_AFTER_MISS)
 
     def note_run(self, name: str) -> None:
         if (claim := self._claims.pop(name, 0)) > 1:
