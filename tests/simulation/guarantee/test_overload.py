@@ -7,6 +7,7 @@ from collections import Counter, defaultdict, deque
 import pytest
 from msgspec.structs import replace
 
+from dkronpy.cluster.leader.renames import plan_last_step
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.core.model.outage import NotifySettings, Urgency
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
@@ -245,6 +246,20 @@ def test_jobs_that_are_due_together_and_must_not_be_late_take_turns() -> None:
     world.advance(45 * SECOND)
     assert len(world.delays("crowd")) < 150 * 15 / 3
     assert len({key[0] for key in world.nodes["n1"].starts}) == 150
+
+
+def test_a_rename_finds_its_moment() -> None:
+    world = SlowWorld(3)
+    world.starts["n1"] = 7
+    world.take_lead()
+    add_crowd(world, 200)
+    world.advance(6 * SECOND)
+    scheduler = world.scheduler
+    assert scheduler is not None
+    moments: list[bool] = []
+    world.committed = lambda: moments.append(plan_last_step(scheduler) is not None)  # type: ignore[method-assign]
+    world.advance(6 * SECOND)
+    assert sum(moments) >= 2
 
 
 def test_a_low_priority_does_not_starve() -> None:

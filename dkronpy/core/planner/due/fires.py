@@ -27,7 +27,7 @@ from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REA
 from dkronpy.core.planner.timing.lanes import WaitingFire
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
-from dkronpy.core.values.units import MILLISECOND, TimeNs
+from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs
 
 MAX_LAG_IN_ORDER_NS: Final = 300 * MILLISECOND
 """Fires only overtake each other when the oldest has waited this long, because that makes each decision slower."""
@@ -105,7 +105,14 @@ class _Turns:
             timeline.turns += 1
             self._take_turn(fire)
             timeline.sort_due(self.now, 1, urgent)  # The job's next fire may be due, too.
+            if scheduler.load.is_overloaded and self._has_completed_second(fire):
+                break  # A rename waits for a step that ends with the last fire of its time.
         return None
+
+    def _has_completed_second(self, fire: WaitingFire) -> bool:
+        cursor = self.scheduler.cursor
+        head = self.scheduler.timeline.peek() if fire.position == (cursor.time, cursor.job) else None
+        return head is not None and head[0] // SECOND > cursor.time // SECOND
 
     def _must_wait(self, job: Job, can_wait: bool) -> bool:
         if can_wait and not self.is_sorted:  # An urgent fire may be among the rest.
