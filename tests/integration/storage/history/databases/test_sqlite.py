@@ -18,7 +18,7 @@ import pytest
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError, HistoryFullError, RetentionPolicy
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.history.sqlite.schema import APPLICATION_ID, MIGRATIONS
-from tests.integration.storage.history.conftest import T0, piece, ran, sqlite
+from tests.integration.storage.history.conftest import T0, idle, piece, ran, sqlite
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -57,6 +57,18 @@ async def test_dropped_output_takes_no_space(path: Path) -> None:
         )
         assert pieces <= 2
         assert size <= 10_000 + 16_384
+
+
+async def test_a_damaged_job_does_not_keep_others_from_being_pruned(path: Path) -> None:
+    async with sqlite(path) as history:
+        await history.write([record for n in range(3) for record in (idle("a", T0 + n), ran("b", T0 + n))], [])
+        await history._database.write(
+            lambda connection: connection.execute("UPDATE execution SET record = x'00' WHERE job = 'a'")
+        )
+        for _ in range(3):
+            with pytest.raises(HistoryError, match="damaged"):
+                await history.prune(RetentionPolicy(1), now=T0)
+        assert await history.count(ExecutionQuery(job="b")) == 1
 
 
 async def test_a_smaller_output_limit_applies_immediately(path: Path) -> None:
