@@ -42,7 +42,10 @@ _LIST_SQL = """\
 SELECT NULL, NULL, revision FROM meta
 UNION ALL SELECT * FROM (SELECT key, value, revision FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?)
 """
-_REVISIONS_SQL = "SELECT group_concat(column1 || ' ' || revision, ' ') FROM (VALUES {}) CROSS JOIN kv ON key = column2"
+_REVISIONS_SQL = """\
+WITH wanted (number, key) AS (VALUES {})
+SELECT group_concat(number || ' ' || revision, ' ') FROM wanted CROSS JOIN kv USING (key)
+"""
 _REPLACE_SQL = "INSERT OR REPLACE INTO kv VALUES {}"
 """Moves changed rows to the end of the table. Records that change together, such as the states of jobs with the same
 schedule, then share pages, so that a commit writes fewer of those."""
