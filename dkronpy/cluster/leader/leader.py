@@ -47,7 +47,7 @@ MAX_SLEEP_SECONDS = 0.5
 """The leader wakes this often even if the next fire is far off, because the clock may have been set."""
 EDIT_BATCH_DELAY_SECONDS = 0.05
 """Seconds between two steps that start nothing, while edits keep arriving."""
-STEP_INTERVAL_PER_RUN_SECONDS = 0.001
+STEP_INTERVAL_PER_RUN_SECONDS = 0.002
 MAX_STEP_INTERVAL_SECONDS = 0.04
 """The longest pause after a step that leaves no work undone. It pays, because a commit costs as much as five runs."""
 MAX_SESSION_WAIT_SECONDS = 0.2
@@ -313,8 +313,8 @@ class Leader:
 
     def _step_interval(self, now: TimeNs) -> float:
         """Return the seconds from the step that was just planned to the next, in which events can gather to share a
-        commit. The more runs there are, the sooner further results will come."""
-        interval = min(len(self._scheduler.runs) * STEP_INTERVAL_PER_RUN_SECONDS, MAX_STEP_INTERVAL_SECONDS)
+        commit. The more runs are in flight, the sooner further results will come."""
+        interval = min(self._scheduler.runs.in_flight_count * STEP_INTERVAL_PER_RUN_SECONDS, MAX_STEP_INTERVAL_SECONDS)
         has_leftovers = (wake_at := self._scheduler.wake_at(now)) is not None and wake_at <= now
         return 0.0 if has_leftovers else interval
 

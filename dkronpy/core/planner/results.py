@@ -68,8 +68,8 @@ def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
 def _apply_starts(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Mark the executions as running that have not ended soon after their start."""
     inbox = scheduler.inbox
-    # A step has no room for more, and a search through thousands of waiting starts would slow every step down.
     due = (key for key, report in inbox.started.items() if report.at + inbox.start_report_delay <= now)
+    # Only look at about as many as can fit, because a search through thousands would slow every step down.
     for key in list(islice(due, step.max_changes + MAX_POSTPONED_RESULTS)):
         if not step.has_room(1, scheduler.runs.of_execution(key)):
             if step.is_closed:

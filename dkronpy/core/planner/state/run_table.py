@@ -23,6 +23,7 @@ class RunTable(dict[tuple[str, int], Run]):
         self._by_job: dict[str, set[int]] = {}
         self.in_flight: dict[str, set[int]] = {}
         """The groups of the runs that have started and not ended, by job."""
+        self.in_flight_count = 0
         self.trials: set[str] = set()
         """The names of the trials in flight."""
         self.retries: list[tuple[TimeNs, ExecutionKey]] = []
@@ -34,7 +35,9 @@ class RunTable(dict[tuple[str, int], Run]):
         if (placeholder := run.placeholder) is not None:
             self._queue.add(run.job, run.group, placeholder.not_before, for_past=placeholder.is_for_past)
         elif not run.is_complete:
-            self.in_flight.setdefault(run.job, set()).add(run.group)
+            groups = self.in_flight.setdefault(run.job, set())
+            self.in_flight_count += run.group not in groups
+            groups.add(run.group)
             self._queue.acquire_slot(run.concurrency_group)
             if is_trial(run.job):
                 self.trials.add(run.job)
@@ -47,6 +50,7 @@ class RunTable(dict[tuple[str, int], Run]):
         groups = self.in_flight.get(run.job)
         if groups is None or run.group not in groups:
             return
+        self.in_flight_count -= 1
         self._queue.release_slot(run.concurrency_group)
         groups.discard(run.group)
         if not groups:
