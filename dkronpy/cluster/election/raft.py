@@ -36,7 +36,7 @@ MAX_TOLERATED_FREEZE_SECONDS = 1.5
 """There is no grace period after a longer freeze, because a leader has then lost its lease, or nearly."""
 FREEZE_GRACE_INTERVAL_SECONDS: Final = 2.0
 """The least time between grace periods. Otherwise a server that freezes all the time would wait forever."""
-MAX_LEADER_SILENCE_SECONDS: Final = 0.35
+MAX_LEADER_SILENCE_SECONDS: Final = 0.39
 """Seconds without a message from the leader after which another elected server may replace it. They are counted by
 calls of `tick`, which are late if the processors are busy: the leader's messages are then late as well."""
 
