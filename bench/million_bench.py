@@ -149,7 +149,7 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=1_000_000)
     parser.add_argument("--spread", action="store_true")
     parser.add_argument("--get", nargs="+", default=[], metavar="PATH", help="also measure these requests")
-    parser.add_argument("--limit", type=int, default=1200, help="seconds after which the program gives up")
+    parser.add_argument("--limit", type=int, default=1800, help="seconds after which the program gives up")
     options = parser.parse_args()
     limit_time(options.limit)
     calls: list[Call] = []
