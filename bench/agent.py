@@ -91,10 +91,12 @@ def wait_healthy(agent: Agent, seconds: float = 60) -> float:
     begun = time.monotonic()
     while time.monotonic() - begun < seconds:
         try:
-            agent.call("GET", "/v1/isleader")
-            return time.monotonic() - begun
+            # Dkron's /health doesn't say who leads, and our /v1/isleader may need a token.
+            if agent.call("GET", "/health").get("leader") or agent.call("GET", "/v1/isleader"):
+                return time.monotonic() - begun
         except (OSError, RuntimeError):
-            time.sleep(0.02)
+            pass
+        time.sleep(0.02)
     raise RuntimeError("the agent is not healthy")
 
 
