@@ -147,7 +147,7 @@ class LeaderGauges(Collector):
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag_seconds),
             ("dkron_jobs", "Scheduled jobs.", len(scheduler.jobs) - len(scheduler.shadows)),
             ("dkron_queued_executions", "Retries that wait for their time.", len(scheduler.runs.retries)),
-            ("dkron_groups_in_flight", "Runs that have not ended.", sum(map(len, scheduler.runs.in_flight.values()))),
+            ("dkron_groups_in_flight", "Runs that have not ended.", scheduler.runs.in_flight_count),
             ("dkron_fires_waiting", "Fires that wait for their turn or for a node.", waiting),
             ("dkron_groups_in_store", "Runs not yet moved to the history.", len(scheduler.runs)),
             ("dkron_history_away_seconds", "How long the history has not been writable, 0 if it is.", unavailable),

@@ -7,6 +7,7 @@ from collections import Counter, defaultdict, deque
 import pytest
 from msgspec.structs import replace
 
+from dkronpy.api.runs.explain_words import explain_run
 from dkronpy.cluster.leader.renames import plan_last_step
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.core.model.outage import NotifySettings, Urgency
@@ -175,6 +176,7 @@ def test_other_jobs_overtake_a_crowd_whatever_the_limit_is(bottleneck: Bottlenec
     assert world.most_runs < 120
     late = [each for each in world.history.values() if (each.delay or 0) > 4 * SECOND]
     assert {each.obstacle and each.obstacle.behind for each in late} == {bottleneck}
+    assert f"late, because the cluster was behind (its {bottleneck}" in str(explain_run(late[:1], None, None, str))
 
 
 def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:

@@ -35,6 +35,7 @@ POLL_INTERVAL_NS: Final = 30 * MILLISECOND
 BEHIND_AFTER_NS: Final = SECOND
 OVERLOADED_AFTER_NS: Final = 5 * SECOND
 _AVERAGING_NS: Final = 10 * SECOND
+"""About how far back the search for the bottleneck looks."""
 
 
 class Bottleneck(StrEnum):
@@ -128,8 +129,7 @@ class Load:
             return Bottleneck.LEADER
         if self._history_backlog - self._outage_backlog >= factor * MAX_PENDING_RESULTS:
             return Bottleneck.HISTORY
-        limit = factor * MAX_RUNS_IN_FLIGHT
-        if len(self._runs) >= limit and sum(map(len, self._runs.in_flight.values())) >= limit:
+        if self._runs.in_flight_count >= factor * MAX_RUNS_IN_FLIGHT:
             return Bottleneck.NODES
         return None
 

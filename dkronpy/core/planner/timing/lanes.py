@@ -15,6 +15,7 @@ from dkronpy.core.values.units import SECOND, TimeNs
 MIN_CROWD_JOBS: Final = 200
 """When this many jobs with the same schedule and priority wait, further ones are a crowd, which others overtake."""
 MIN_WINDOW_TO_WAIT_NS: Final = 10 * SECOND
+"""A job with a shorter catch-up window is not held back in a crowd, because that alone could make it miss its fire."""
 RUNS_AFTER_MISS: Final = 8
 """A job that has lost fires goes first for up to this many runs. So jobs take turns, and need few records."""
 
