@@ -176,7 +176,8 @@ def test_other_jobs_overtake_a_crowd_whatever_the_limit_is(bottleneck: Bottlenec
     assert world.most_runs < 120
     late = [each for each in world.history.values() if (each.delay or 0) > 4 * SECOND]
     assert {each.obstacle and each.obstacle.behind for each in late} == {bottleneck}
-    assert f"late, because the cluster was behind (its {bottleneck}" in str(explain_run(late[:1], None, None, str))
+    explanation = explain_run([max(late, key=lambda each: each.delay or 0)], None, None, str)
+    assert f"late, because the cluster was behind (its {bottleneck}" in explanation.details
 
 
 def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:
