@@ -2,9 +2,8 @@
 
     python bench/one_time_bench.py [--rate 500] [--seconds 600]
 
-Each job calls a URL a few seconds after its creation. The results of the newest 10,000 jobs stay readable, so the
-figures rise until that many have run. The audit log is kept for 20 s instead of a year. Its events are the only thing
-that stays of a job that has succeeded.
+Each job calls a URL a few seconds after its creation. Its result is kept for 20 s instead of ten minutes, and its
+events in the audit log for 20 s instead of a year. So the figures rise for about that long.
 """
 
 from __future__ import annotations
@@ -104,7 +103,7 @@ def main() -> None:
     options = parser.parse_args()
     limit_time(options.seconds + 60)
     calls: list[Call] = []
-    with receiving(calls.append) as url, agent("--retention-activity=20s") as server:
+    with receiving(calls.append) as url, agent("--retention-ephemeral=20s", "--retention-activity=20s") as server:
         asyncio.run(measure(server, url, calls, options.rate, options.seconds))
 
 

@@ -22,7 +22,10 @@ class AgentWithMetrics(Agent):
         servers = ((settings.statsd_addr, None), (settings.dog_statsd_addr, settings.dog_statsd_tags))
         sinks = [statsd.Statsd(addr.host, addr.port, settings.node_name, tags) for addr, tags in servers if addr]
         self._metrics = metrics = Metrics(
-            settings.metrics_quantiles, dsari_names=settings.metrics_dsari_names, sinks=sinks
+            settings.metrics_quantiles,
+            dsari_names=settings.metrics_dsari_names,
+            max_jobs=settings.metrics_max_jobs,
+            sinks=sinks,
         )
         metrics.issues.set_function(lambda: len(self._health.issues))
         metrics.running.set_function(lambda: len(self._node.in_flight()))

@@ -168,7 +168,7 @@ class MetricsRoutes(Resource, tag="cluster"):
             lead = self._metrics.leader_view if self._jobs else None
             begun = time.perf_counter()
             families = [each for each in self._metrics.registry.collect() if self._jobs or not _has_job_label(each)]
-            rows = None if lead is None else (lead.rows(), lead.running())
+            rows = None if lead is None else (lead.rows(self._metrics.max_jobs), lead.running())
 
             def format_metrics() -> bytes:
                 texts = [generate_latest(_FixedCollector(families)).decode()]

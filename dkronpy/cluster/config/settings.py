@@ -421,6 +421,11 @@ class Settings(SignInSettings, NotificationSettings):
         values.retention_age,
         _storage_info("DURATION", "how long the history keeps the audit log, or none"),
     ] = 365 * DAY
+    retention_ephemeral: Annotated[
+        DurationNs,
+        values.duration(),
+        _storage_info("DURATION", "how long the history of an ephemeral job stays after the job has deleted itself"),
+    ] = 10 * MINUTE
 
     log_level: Annotated[
         keys.LogLevel,
@@ -465,6 +470,11 @@ class Settings(SignInSettings, NotificationSettings):
             "0.01,0.1,0.5,0.9,0.99",
         ),
     ] = (0.01, 0.1, 0.5, 0.9, 0.99)
+    metrics_max_jobs: Annotated[
+        int | None,
+        values.retention_limit(values.parse_count),
+        _metrics_info("NUMBER", "how many jobs have series of their own, or none for no limit"),
+    ] = None
     metrics_dsari_names: Annotated[
         Switch, _metrics_info("", "also serve the jobs' metrics under the names of dsari's exporter")
     ] = False

@@ -97,6 +97,7 @@ class Leader:
             renames=resources.mirror.past_renames,
         )
         scheduler.spools = self.sessions.spools
+        scheduler.ephemeral_retention = resources.settings().retention_ephemeral
         quantiles = resources.metrics.job_renderer.quantiles
         self._statistics = StatisticsWriter(history, quantiles, scheduler.jobs, scheduler.states, self._on_folded)
         self._deletions = DeletionQueue(resources, scheduler.inbox, self._statistics, self._wake.set)

@@ -92,10 +92,6 @@ class CheckResults(Collector):
 # ---- Gauges computed on each scrape: the leader's view of the cluster, the disk, certificates.
 
 
-MAX_JOBS_WITH_SERIES: Final = 100_000
-"""The series of this many jobs take 200 MB in each scrape."""
-
-
 class JobRows(Protocol):
     """The source of the jobs' metrics."""
 
@@ -123,9 +119,10 @@ class LeaderView:
         load = self.scheduler.load
         return load.bottleneck if load.is_overloaded else None
 
-    def rows(self) -> list[JobRow]:
+    def rows(self, limit: int | None = None) -> list[JobRow]:
+        """Return the figures of all jobs except shadow jobs, or of the first `limit` of them."""
         exported = (name for name in self.scheduler.jobs if name not in self.scheduler.shadows)
-        return self.statistics.rows(islice(exported, MAX_JOBS_WITH_SERIES))
+        return self.statistics.rows(islice(exported, limit))
 
     def running(self) -> list[RunningRow]:
         return [RunningRow(run.job, run.id, run.fire, run.started) for run in self.scheduler.runs.dispatched()]

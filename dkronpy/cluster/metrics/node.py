@@ -26,8 +26,15 @@ class Metrics:
     """One node's metrics."""
 
     def __init__(
-        self, quantiles: Sequence[float] = DEFAULT_QUANTILES, *, dsari_names: bool = False, sinks: Sequence[Statsd] = ()
+        self,
+        quantiles: Sequence[float] = DEFAULT_QUANTILES,
+        *,
+        dsari_names: bool = False,
+        max_jobs: int | None = None,
+        sinks: Sequence[Statsd] = (),
     ) -> None:
+        self.max_jobs = max_jobs
+        """How many jobs have series of their own, or None for all."""
         self.sinks = sinks
         self.registry = registry = CollectorRegistry()
         self.job_renderer = JobMetricsRenderer(quantiles, dsari=dsari_names)

@@ -22,10 +22,8 @@ from dkronpy.core.planner.timing.definitions import JobBacklog
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.values.units import SECOND, TimeNs
 
-EPHEMERAL_RESULT_RETENTION_NS = 600 * SECOND
-"""How long the history of an ephemeral job that has succeeded outlives the job, unless its name is used again."""
-MAX_KEPT_RESULTS = 10_000
-"""If more ephemeral jobs than this succeed within that time, the histories of the oldest go earlier."""
+TRIAL_RETENTION_NS = 600 * SECOND
+"""How long the result of a trial run can be read."""
 
 
 def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
@@ -135,7 +133,7 @@ def _parent_conditions(job: Job | None) -> object:
 def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Delete the histories of deleted jobs that have no runs left, then their states."""
     kept = scheduler.kept_results
-    while kept and (len(kept) > MAX_KEPT_RESULTS or next(iter(kept.values())) + EPHEMERAL_RESULT_RETENTION_NS <= now):
+    while kept and next(iter(kept.values())) + scheduler.ephemeral_retention <= now:
         name, until = kept.popitem(last=False)
         scheduler.purging[name] = until
     for name, until in list(scheduler.purging.items()):
@@ -144,7 +142,7 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
             continue  # A new job of this name may still arrive, and must not repeat these fires.
         if name not in scheduler.jobs and state.told is not None and state.told.after.heard:
             continue  # The alerts need the state to close the job's open incidents.
-        if state.trial and now < until + EPHEMERAL_RESULT_RETENTION_NS:
+        if state.trial and now < until + TRIAL_RETENTION_NS:
             continue
         if all(min(run.group, run.decided_at) > until for run in scheduler.runs.of_job(name)):
             step.purge.append((name, until))

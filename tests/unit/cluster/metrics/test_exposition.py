@@ -395,3 +395,10 @@ async def test_every_metric_is_documented() -> None:
     families = {name for name in families if name.startswith(("dkron_", "dsari_")) and not name.endswith("_created")}
     totals = {name.removesuffix("_total") for name in described}
     assert totals == families
+
+
+@pytest.mark.parametrize(("limit", "names"), [(None, {"job-1", "job-2"}), (1, {"job-1"})])
+async def test_only_so_many_jobs_have_series(limit, names):
+    found = samples(await served(leading(max_jobs=limit)))
+    assert {dict(labels)["job_name"] for name, labels in found if name == "dkron_runs_total"} == names
+    assert found["dkron_jobs", frozenset()] == 2

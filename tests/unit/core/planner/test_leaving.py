@@ -11,11 +11,10 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
-from dkronpy.core.planner.adoption import EPHEMERAL_RESULT_RETENTION_NS
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import MINUTE, SECOND
 
 NOW = 1_800_000_000_000_000_000
 JOB = Job("job", 1, schedule="@manually", executor="shell")
@@ -77,8 +76,8 @@ def purged(found, now):
 
 def test_the_history_of_an_ephemeral_job_is_kept_for_a_while():
     found = after_deletion(spent=True)
-    assert purged(found, NOW + EPHEMERAL_RESULT_RETENTION_NS - 2) == []
-    assert purged(found, NOW + EPHEMERAL_RESULT_RETENTION_NS) == [("job", NOW - 1)]
+    assert purged(found, NOW + 10 * MINUTE - 2) == []
+    assert purged(found, NOW + 10 * MINUTE) == [("job", NOW - 1)]
 
 
 def test_the_history_of_a_deleted_job_goes_at_once():
@@ -95,10 +94,10 @@ def test_the_history_of_an_ephemeral_job_goes_when_its_name_is_used_again():
     assert (state.purge, state.kept) == (0, False)
 
 
-def test_the_oldest_results_of_ephemeral_jobs_go_early_if_there_are_too_many(monkeypatch):
-    monkeypatch.setattr("dkronpy.core.planner.adoption.MAX_KEPT_RESULTS", 2)
+def test_the_oldest_results_of_ephemeral_jobs_go_first_after_the_configured_time():
     states = {name: JobState(adopted=NOW - age, purge=NOW - age, kept=True) for age, name in enumerate("abcd")}
     snapshot = SchedulerSnapshot({}, states, (), {}, {}, {}, Cursor(NOW), None)
     found = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
+    found.ephemeral_retention = 2
     assert purged(found, NOW) == [("d", NOW - 3), ("c", NOW - 2)]
-    assert purged(found, NOW + 1) == []
+    assert purged(found, NOW + 1) == [("b", NOW - 1)]
