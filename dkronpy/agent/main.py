@@ -44,7 +44,7 @@ def run(loaded: LoadedSettings, *, reload: Callable[[], LoadedSettings], had_sig
 
 
 def _load_agent_class(settings: Settings) -> type[Agent]:
-    """Import no more than this node needs. A worker runs on every machine, and a server's code takes 35 MB."""
+    """Import no more than this node needs. A worker runs on every machine, and a server's code takes 40 MB."""
     if settings.server:
         from dkronpy.agent.server.agent import ServerAgent
 
