@@ -39,11 +39,10 @@ from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.credentials import derive_join_secret
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Duration
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.core.values.units import DAY, HOUR, SECOND, format_duration, format_size
+from dkronpy.core.values.units import DAY, HOUR, SECOND, UNLIMITED_AGE_OR_SIZE, format_duration, format_size
 from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4, bind_socket
 
 SERVICE_VARIABLE: Final = "DKRONPY_SERVICE"

@@ -15,9 +15,8 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Int64, StateName, Timestamp, seconds_or_null, time_or_null
 from dkronpy.cluster.leader.maintenance import default_retention
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS
 from dkronpy.core.model.runs.execution import Execution, Reason
-from dkronpy.core.values.units import MILLISECOND, TimeNs
+from dkronpy.core.values.units import MILLISECOND, UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS, TimeNs
 from dkronpy.storage.catalog.job_names import resolve_job_name
 from dkronpy.storage.history.contract import ExecutionQuery
 

@@ -17,9 +17,9 @@ from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
 from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, JobRetention, retention_overrides
+from dkronpy.core.model.retention import JobRetention, retention_overrides
 from dkronpy.core.planner.step import Inbox
-from dkronpy.core.values.units import HOUR, DurationNs, TimeNs
+from dkronpy.core.values.units import HOUR, UNLIMITED_AGE_OR_SIZE, DurationNs, TimeNs
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.history.contract import AuditLog, History, HistoryError, OutputLimit, RetentionPolicy
 from dkronpy.storage.store.contract import Delete, Guard, Store, StoreConflictError, StoreError

@@ -14,9 +14,7 @@ from pydantic import Field, ValidatorFunctionWrapHandler, WithJsonSchema, WrapVa
 
 from dkronpy.core.values.document import Document, FormatWith
 from dkronpy.core.values.fields import Duration, Size
-from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE as UNLIMITED_AGE_OR_SIZE
-from dkronpy.core.values.units import UNLIMITED_RUNS as UNLIMITED_RUNS
-from dkronpy.core.values.units import format_duration, format_size
+from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS, format_duration, format_size
 
 
 def _accept_none(no_limit: int) -> WrapValidator:

@@ -18,10 +18,9 @@ import msgspec
 
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
-from dkronpy.core.values.units import DurationNs, TimeNs
+from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE, DurationNs, TimeNs
 from dkronpy.storage.history.text import Needle
 
 # ---- The audit log. Its events are first written to the key-value store, then copied here and pruned there.

@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.cluster.leader.maintenance import without_untrusted_age_limits
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, UNLIMITED_AGE_OR_SIZE
 from dkronpy.storage.history.contract import RetentionPolicy
 
 MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86_400 * SECOND

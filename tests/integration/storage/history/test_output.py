@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
+from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE
 from dkronpy.storage.history.contract import History, StoredOutput
 from tests.integration.storage.history.conftest import T0, piece, ran
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE
 from dkronpy.storage.history.contract import StoredOutput
 from tests.integration.storage.history.conftest import T0, piece, ran
 

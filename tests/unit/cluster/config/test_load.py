@@ -27,8 +27,7 @@ from dkronpy.cluster.config import (
 from dkronpy.cluster.config.keys import IGNORED_SETTINGS, IGNORED_SWITCHES, ValueKind
 from dkronpy.cluster.config.loading import CONFIG_FILE_KEY
 from dkronpy.cluster.config.settings import SETTING_KEYS
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS
-from dkronpy.core.values.units import parse_duration
+from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS, parse_duration
 from tests.support.mentions import Mentions
 
 KEY = base64.b64encode(bytes(range(16))).decode()

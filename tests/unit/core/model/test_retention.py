@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS, JobRetention, retention_overrides
+from dkronpy.core.model.retention import JobRetention, retention_overrides
 from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS
 from tests.support.mentions import Mentions
 
 FIELDS = ("count", "age", "size", "failed_count", "failed_age", "output")

@@ -17,10 +17,18 @@ from typing import IO, Any, Final, NamedTuple
 from dkronpy.client import Client
 from dkronpy.core.model.job import parse_job
 from dkronpy.core.model.requests import MAX_OUTPUT_PART_BYTES, parse_execution
-from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS, retention_overrides
+from dkronpy.core.model.retention import retention_overrides
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, format_size
+from dkronpy.core.values.units import (
+    SECOND,
+    UNLIMITED_AGE_OR_SIZE,
+    UNLIMITED_RUNS,
+    DurationNs,
+    TimeNs,
+    format_duration,
+    format_size,
+)
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.plan import MAX_EXECUTIONS_PER_REQUEST, MAX_REQUEST_BYTES, batch_executions
 from dkronpy.features.migration.sources.dsari.runs import DsariRun, DsariRunIndex
