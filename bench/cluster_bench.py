@@ -1,13 +1,13 @@
 """Measures how many runs per second servers, etcd and agents can decide, start and record.
 
     python bench/cluster_bench.py [--agents 1 2 4] [--jobs 100] [--seconds 15] [--sweep] [--http]
-    python bench/cluster_bench.py --servers 3 --agents 0 --jobs 1200 --stores own etcd --http --saturate
+    python bench/cluster_bench.py --servers 3 --agents 0 --jobs 2000 --stores own etcd --http --saturate
 
 Every job runs `true` each second on one of the agents, or on a server if there are none. With --http, it calls a
 receiver in this process instead, whose processor time is not counted. Every fire must have its record on every server.
-With --sweep, the number of jobs grows until the runs pile up. With --saturate, the jobs forbid overlap and no records
-are checked. Offer only a little more than the cluster can run then, because a skipped fire also costs a record. An
-outside etcd has as many members as there are servers, and keeps the history, too.
+With --sweep, the number of jobs grows until the runs pile up. With --saturate, there should be more jobs than the
+cluster can run, and no records are checked. An outside etcd has as many members as there are servers, and keeps the
+history, too.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class Load:
         job = callback_job(name, "* * * * * *", self.url or "")
         if self.url is None:
             job |= {"executor": "shell", "executor_config": {"command": "true"}}
-        return job | {"concurrency": "forbid" if self.saturate else "allow"}
+        return job
 
 
 def create(running: Cluster, load: Load, first: int, last: int) -> None:
