@@ -59,10 +59,10 @@ class Agent:
 
     def kill(self) -> None:
         """Kill the agent and its runner."""
-        runner = self.runner_pid
-        for pid in (self.process.pid, runner):
-            os.kill(pid, signal.SIGKILL)
+        self.process.kill()
         self.process.wait()
+        for runner in runners(self.data / "spool"):
+            os.kill(runner, signal.SIGKILL)
 
 
 def free_port() -> int:
@@ -72,7 +72,7 @@ def free_port() -> int:
 
 
 def unpacked(commit: str, folder: Path) -> Path:
-    """Return a new folder with the source of a commit."""
+    """Return a new folder with the source of a commit. It runs in this environment, which needs its packages, too."""
     source = Path(tempfile.mkdtemp(dir=folder))
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True)
     subprocess.run(["tar", "-x"], cwd=source, input=archive.stdout, check=True)
@@ -89,7 +89,7 @@ def spawn(data: Path, port: int, options: tuple[str, ...] = (), source: Path = R
 def wait_healthy(agent: Agent, seconds: float = 60) -> float:
     """Wait until the agent leads. Return how long that took, in seconds."""
     begun = time.monotonic()
-    while time.monotonic() - begun < seconds:
+    while time.monotonic() - begun < seconds and agent.process.poll() is None:
         try:
             # Dkron's /health doesn't say who leads, and our /v1/isleader may need a token.
             if agent.call("GET", "/health").get("leader") or agent.call("GET", "/v1/isleader"):
