@@ -1,7 +1,7 @@
 """Measures one server whose jobs call a URL: calls a second, lateness, and processor time beside a bare aiohttp call.
 
     python bench/callbacks_bench.py [--jobs 1000 4000 10000] [--every 5] [--against COMMIT] [--dkron PATH]
-    python bench/callbacks_bench.py --jobs 30000 --probes
+    python bench/callbacks_bench.py --jobs 16000 --every 2 --seconds 90 --probes
     python bench/callbacks_bench.py --jobs 100000 --burst --probes
 
 The jobs have the concurrency `forbid`, and are spread over the seconds of their period unless `--together` is given.
@@ -21,7 +21,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Generator, Iterable, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -39,7 +39,7 @@ from tests.support.callbacks import Call, callback_job, receiving
 PROBES = {"urgent": {"notify": {"level": "urgent"}}, "priority": {"priority": 50}, "ordinary": {}}
 PROBE_PERIOD = 10
 """Of each kind, one probe fires every second. A call is taken for the last fire of its probe before it."""
-SLOWEST_CREATION = 1000
+SLOWEST_CREATION = 650
 """The jobs begin to fire at the time at which they all exist, if only so many are created each second."""
 BURST_PATIENCE = 20
 """A burst is over when none of its calls has arrived for this many seconds."""
@@ -53,13 +53,18 @@ def dkron(program: str) -> Generator[Agent]:
         command = [program, "agent", "--server", "--bootstrap-expect=1", "--disable-usage-stats", "--log-level=error"]
         command += [f"--data-dir={folder}", f"--http-addr=127.0.0.1:{port}", f"--rpc-port={free_port()}"]
         command += [f"--bind-addr={gossip}", f"--advertise-addr={gossip}"]
-        process = subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL, start_new_session=True)
+        log = Path(folder) / "log"  # Under overload, it has thousands of errors a second.
+        with log.open("wb") as file:
+            process = subprocess.Popen(command, cwd=folder, stdout=file, stderr=file, start_new_session=True)
         try:
             running = Agent(process, Path(folder), port, ())
             wait_healthy(running)
             yield running
         finally:
-            os.killpg(process.pid, signal.SIGKILL)
+            if process.poll() is not None:
+                print(f"  Dkron has ended: {log.read_text().splitlines()[-1]}")
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
             process.wait()
 
 
