@@ -19,6 +19,8 @@ _MAX_API_VERSION: Final = (1, 44)
 _CONNECT_TIMEOUT_SECONDS: Final = 10.0
 _RETRY_DELAY_SECONDS: Final = 1.0
 _RESTART_TIMEOUT_SECONDS: Final = 300
+_END_NOTICE_TIMEOUT_SECONDS: Final = 10.0
+"""How long an engine may take to notice that a container has ended."""
 
 
 class EngineError(Exception):
@@ -110,19 +112,31 @@ class EngineClient:
                     raise
             await asyncio.sleep(_RETRY_DELAY_SECONDS)
 
-    async def call_with_retry(self, method: str, path: str, **query: str | int) -> None:
-        """Repeat a request that changes a container until the engine responds, or this client is closed. It is no error
-        if the container has ended or is gone by then. Raises EngineError."""
+    async def change_container(self, path: str, action: str, **query: str | int) -> None:
+        """Request an action such as "stop" until the engine responds, or this client is closed. It is no error if the
+        container has ended or is gone by then. Raises EngineError."""
         while not self._session.closed:
             try:
-                await self.call(method, path, **query)
+                await self.call("POST", f"{path}/{action}", **query)
                 return
             except EngineUnreachableError:
                 await asyncio.sleep(_RETRY_DELAY_SECONDS)
             except EngineError as error:
-                if error.status in (404, 409) or "is not paused" in str(error):
+                if error.status in (404, 409) or "is not paused" in str(error) or await self._has_ended(path):
                     return
                 raise
+
+    async def _has_ended(self, path: str) -> bool:
+        """Return whether a container has ended. Until the engine notices that, it passes requests on to its runtime,
+        whose errors have no fixed wording."""
+        try:
+            async with asyncio.timeout(_END_NOTICE_TIMEOUT_SECONDS):
+                await self.call("POST", f"{path}/wait")
+        except TimeoutError:
+            return False
+        except EngineError as error:
+            return error.status == 404
+        return True
 
 
 def _parse_error_message(body: bytes) -> str:

@@ -91,22 +91,29 @@ async def copy_output(output: aiohttp.ClientResponse, engine: EngineClient, path
     async for data in output.content.iter_any():
         writer.write(frames.feed(data) if framed else data)
         if len(writer.buffer) > _PAUSE_THRESHOLD_BYTES and (pausing is None or pausing.done()):
-            pausing = asyncio.create_task(_pause_until_drained(engine, path, writer), name="hold")
+            pausing = asyncio.create_task(_pause_until_drained(output, engine, path, writer), name="hold")
         if len(writer.buffer) > _MAX_BUFFERED_BYTES:
             await writer.drain()
     await writer.drain()
     if pausing is not None:
         await pausing
+    if isinstance(error := output.content.exception(), EngineError):
+        raise error
 
 
-async def _pause_until_drained(engine: EngineClient, path: str, writer: ContainerOutputWriter) -> None:
+async def _pause_until_drained(
+    output: aiohttp.ClientResponse, engine: EngineClient, path: str, writer: ContainerOutputWriter
+) -> None:
     try:
         await engine.call("POST", f"{path}/pause")
     except EngineError:  # it has ended, or the engine can't pause
         await writer.drain()
         return
     await writer.drain()
-    await engine.call_with_retry("POST", f"{path}/unpause")
+    try:
+        await engine.change_container(path, "unpause")
+    except EngineError as error:
+        output.content.set_exception(error)  # Otherwise the reader would wait for the paused container forever.
 
 
 # ---- Labels identify the run that owns a container, so that the containers of killed runs can be removed.
@@ -171,9 +178,9 @@ class Docker(Executor[DockerOptions]):
         engine, path = await self._started
         self._stopping = True
         if grace:
-            await engine.call_with_retry("POST", f"{path}/stop", t=math.ceil(grace))
+            await engine.change_container(path, "stop", t=math.ceil(grace))
         else:
-            await engine.call_with_retry("POST", f"{path}/kill")
+            await engine.change_container(path, "kill")
 
     async def _run(self, engine: EngineClient) -> int:
         """Create, run and remove the container, and return its exit code."""
