@@ -141,8 +141,12 @@ def resident_mb(pid: int) -> float:
     return int(fields[1]) * os.sysconf("SC_PAGE_SIZE") / 1e6
 
 
-def cpu_seconds(pid: int, *, of_children: bool = False) -> float:
-    """Return a process's processor time in seconds, or that of the children it has waited for."""
+def cpu_seconds(pid: int) -> float:
+    """Return the exact processor time of a process with all its threads. Raises OSError if it has ended."""
+    return time.clock_gettime(~pid << 3 | 2)  # This is the clock that clock_getcpuclockid(3) returns.
+
+
+def children_cpu_seconds(pid: int) -> float:
+    """Return the processor time of the children that a process has waited for."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    first = 13 if of_children else 11
-    return (int(fields[first]) + int(fields[first + 1])) / os.sysconf("SC_CLK_TCK")
+    return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")

@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from itertools import count, product
 from typing import Any, NamedTuple
 
-from agent import cpu_seconds
+from agent import children_cpu_seconds
 from cluster import STORES, RawLimits, etcd_pids, limit_time, prepared, raw_limits, runner_pids, wait_until_healthy
 
 from bench.usage import helpers, processor_seconds
@@ -102,7 +102,7 @@ def processor_time(leader: ClusterNode, running: Cluster, outside: Sequence[Etcd
         named |= {pid: name.rpartition(".")[2] for pid, name in helpers(node.data).items()}
         named[node.pid] = "leader" if node is leader else "other servers" if node in running.servers else "agents"
     used = processor_seconds(named)
-    used["jobs"] = sum(cpu_seconds(pid, of_children=True) for pid in runner_pids(running))
+    used["jobs"] = sum(children_cpu_seconds(pid) for pid in runner_pids(running))
     return used
 
 

@@ -30,6 +30,7 @@ from pathlib import Path
 
 from cluster import limit_time, prepared
 
+from bench.agent import cpu_seconds
 from tests.support.agents.cluster import ClusterNode
 from tests.support.processes import etcds, runners
 from tests.support.storage.etcd import running_cluster
@@ -75,12 +76,6 @@ def memory_mb(processes: Mapping[str, int]) -> dict[str, float]:
     pages = {name: resident_pages(pid) for name, pid in processes.items()}
     users = Counter(page for own in pages.values() for page in own)
     return {name: sum(1 / users[page] for page in own) * PAGE_BYTES / 1e6 for name, own in pages.items()}
-
-
-def cpu_seconds(pid: int) -> float:
-    """Read the process's clock, as clock_getcpuclockid(3) names it. It is the sum of schedstat over all threads, also
-    those that have ended."""
-    return time.clock_gettime(~pid << 3 | 2)
 
 
 def sleeps_by_thread(pid: int) -> Counter[str]:

@@ -38,7 +38,7 @@ def processor_seconds(named: dict[int, str]) -> Counter[str]:
     """Return the processor time that the processes have used, by name."""
     used = Counter()
     for pid, name in named.items():
-        with suppress(FileNotFoundError, ProcessLookupError):  # It has just ended.
+        with suppress(OSError):  # It has just ended.
             used[name] += cpu_seconds(pid)
     return used
 

@@ -33,7 +33,7 @@ from dkronpy.cluster.node.cluster_fence import ClusterFence
 from dkronpy.cluster.node.local_status import LocalStatus, serve_status
 from dkronpy.cluster.node.node import Node
 from dkronpy.cluster.node.reachability import Reachability
-from dkronpy.cluster.rpc import tls as rpc
+from dkronpy.cluster.rpc.app import build_rpc_app
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.model.nodes import store_id
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
@@ -237,7 +237,7 @@ class Agent:
     def _build_rpc_app(self) -> web.Application:
         keys = self._gossip.keys
         name = self.settings.node_name
-        app = rpc.build_rpc_app(name)
+        app = build_rpc_app(name)
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys, self._admit_leader))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
         app.router.add_get(fault_rpc.PATH, fault_rpc.handler(name, keys, self._diagnostics.report))

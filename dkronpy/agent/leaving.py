@@ -7,10 +7,10 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import KeyProvider, RpcChannel, message_stream
 from dkronpy.cluster.rpc.dialer import Dialer, rpc_timeout
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
 
 log = logging.getLogger(__name__)

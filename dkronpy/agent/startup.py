@@ -143,7 +143,7 @@ def is_in_container() -> bool:
 def advise_on_loopback(settings: Settings, *, in_container: bool) -> list[str]:
     """Say what to add if a node that is meant for a network only listens on loopback by default. Dkron's chart and
     compose file rely on open ports, but have neither a key nor tokens, so anybody could run commands through them."""
-    given = settings.model_fields_set
+    given = settings.given_fields
     if seeds := [*settings.join, *settings.retry_join]:
         is_networked = not all(isinstance(seed, HostPort) and seed.is_loopback for seed in seeds)
     else:

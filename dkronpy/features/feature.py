@@ -14,9 +14,9 @@ from dkronpy.cluster.config import Settings
 from dkronpy.cluster.leader.resources import FireSuspension, TermContext, TermTask
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.node.reachability import PortReport
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import Faults, HealthCheck, HealthChecks
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs

@@ -30,7 +30,7 @@ from dkronpy.cluster.metrics.gauges import ClusterGauges
 from dkronpy.cluster.replication.history import history as replicated
 from dkronpy.cluster.replication.server import ReplicationDependencies
 from dkronpy.cluster.rpc import join_token
-from dkronpy.cluster.rpc.tls import Handler
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.core.model.records import Epoch

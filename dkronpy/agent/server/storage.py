@@ -25,7 +25,7 @@ from dkronpy.cluster.replication.gauges import StoreGauges
 from dkronpy.cluster.replication.history import history as replicated
 from dkronpy.cluster.replication.key_mismatches import KeyMismatchTracker
 from dkronpy.cluster.replication.server import Replication, ReplicationDependencies
-from dkronpy.cluster.rpc.tls import Handler
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.catalog import Catalog

@@ -65,7 +65,7 @@ def load(
     tokens = _load_tokens(raw.get("http-token-file"), diagnostics)
     values: dict[str, Any] = {name.replace("-", "_"): item.value for name, item in raw.items()}
     try:
-        settings = Settings.model_validate({**values, "tokens": tokens})
+        settings = Settings(**{**values, "tokens": tokens})
     except InvalidSettingsError as error:
         raise SettingsError([*diagnostics.problems, *_describe_errors(error, raw)]) from None
     if diagnostics.problems:

@@ -1,6 +1,6 @@
 """Defines the base class of the settings, a frozen dataclass that parses its values.
 
-Its methods have the names of pydantic's. That library itself would add 8 MB to the agent on every machine."""
+It does without pydantic, which would add 8 MB to the agent on every machine."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class SettingsModel:
     """Raises InvalidSettingsError with all problems of the given values."""
 
     def __init__(self, **given: Any) -> None:
-        declared = self.model_fields()
+        declared = self.declared_fields()
         problems = [(name, "there is no such setting") for name in given if name not in declared]
         values: dict[str, Any] = {}
         for name, field in declared.items():
@@ -91,11 +91,11 @@ class SettingsModel:
         yield from ()
 
     def __iter__(self) -> Iterator[tuple[str, Any]]:
-        return ((name, getattr(self, name)) for name in self.model_fields())
+        return ((name, getattr(self, name)) for name in self.declared_fields())
 
     @classmethod
     @cache
-    def model_fields(cls) -> dict[str, SettingField]:
+    def declared_fields(cls) -> dict[str, SettingField]:
         types: dict[str, object] = {name: get_origin(hint) or hint for name, hint in get_type_hints(cls).items()}
         annotated = get_type_hints(cls, include_extras=True)
         return {
@@ -104,16 +104,12 @@ class SettingsModel:
         }
 
     @property
-    def model_fields_set(self) -> frozenset[str]:
+    def given_fields(self) -> frozenset[str]:
         """The fields whose values were given."""
         return vars(self)["_given"]
 
-    @classmethod
-    def model_validate(cls, given: Mapping[str, Any]) -> Self:
-        return cls(**given)
-
-    def model_copy(self, *, update: Mapping[str, Any] | None = None) -> Self:
+    def with_values(self, **values: Any) -> Self:
         """Return a copy with other values, which are not checked."""
         changed = copy.copy(self)
-        vars(changed).update(update or {}, _given=self.model_fields_set.union(update or {}))
+        vars(changed).update(values, _given=self.given_fields.union(values))
         return changed

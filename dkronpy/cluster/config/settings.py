@@ -620,7 +620,7 @@ def _default_text(setting: SettingField, info: SettingInfo) -> str:
 
 
 def _describe_fields() -> Iterator[SettingKey]:
-    for field_name, setting in Settings.model_fields().items():
+    for field_name, setting in Settings.declared_fields().items():
         for info in setting.find(SettingInfo):
             name = field_name.replace("_", "-")
             yield SettingKey(name, info.flag or name, _kind(setting, info), info, _default_text(setting, info))
@@ -633,11 +633,11 @@ SETTING_KEYS = {key.name: key for key in _describe_fields()}
 def has_default(settings: Settings, name: str) -> bool:
     """Return whether the setting with this key has the value that it would get if it were not set."""
     attribute = name.replace("-", "_")
-    return getattr(settings, attribute) == Settings.model_fields()[attribute].default(vars(settings))
+    return getattr(settings, attribute) == Settings.declared_fields()[attribute].default(vars(settings))
 
 
 def is_secret(name: str) -> bool:
-    return not Settings.model_fields()[name.replace("-", "_")].declaration.repr
+    return not Settings.declared_fields()[name.replace("-", "_")].declaration.repr
 
 
 def diff_settings(old: Settings, new: Settings) -> tuple[frozenset[str], frozenset[str]]:
@@ -653,4 +653,4 @@ def diff_settings(old: Settings, new: Settings) -> tuple[frozenset[str], frozens
 def apply_reloadable(old: Settings, new: Settings) -> Settings:
     """Return the old settings with the new values of those that a running node can change."""
     names = ["tokens", *(name.replace("-", "_") for name, key in SETTING_KEYS.items() if key.info.reloadable)]
-    return old.model_copy(update={name: getattr(new, name) for name in names})
+    return old.with_values(**{name: getattr(new, name) for name in names})

@@ -10,10 +10,10 @@ from typing import Final
 
 from aiohttp import ClientError
 
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import ChannelError, ClockOffset, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 

@@ -12,10 +12,10 @@ from typing import Any, Final
 from aiohttp import ClientError
 
 from dkronpy.cluster.election.raft import InvalidRaftMessageError, Raft
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider, RpcChannel, primary_key, run_channel
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member, Peer, PeerState
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import start_critical_task

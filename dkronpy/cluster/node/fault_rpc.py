@@ -11,10 +11,10 @@ from typing import Final
 
 from aiohttp import ClientError, WSServerHandshakeError
 
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.util.plain_text import to_single_line

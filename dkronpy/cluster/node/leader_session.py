@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 
 from dkronpy.cluster.node.node import Node, StaleEpochError
-from dkronpy.cluster.rpc import tls
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider, RpcChannel, run_channel
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
 from dkronpy.core.model.nodes.messages import Attach, AttachRejected, ToLeader, ToNode
@@ -22,7 +22,7 @@ HEARTBEAT_SECONDS = 4.0
 """Seconds between pings. The session ends when a ping isn't answered within half of that."""
 
 
-def handler(node: Node, keys: KeyProvider, admit: Callable[[StoreId], str | None] = lambda _: None) -> tls.Handler:
+def handler(node: Node, keys: KeyProvider, admit: Callable[[StoreId], str | None] = lambda _: None) -> Handler:
     """Return the handler for `PATH`. `admit` returns why the node does not obey the leader of a store, or None."""
     endpoint = RpcEndpoint(PATH, ToNode, ToLeader | AttachRejected, heartbeat_seconds=HEARTBEAT_SECONDS)
     log_end = partial(log.info, "the session with a leader ended: %s")

@@ -12,10 +12,10 @@ from aiohttp import ClientConnectorError, ClientError, ClientSSLError, WSServerH
 from dkronpy.cluster.replication.data_directory import Membership, StoreStage
 from dkronpy.cluster.replication.diagnostics import KEY_MISMATCH_REASON
 from dkronpy.cluster.replication.rules import PeerStatus
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import AuthenticationError, ChannelError, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer, WrongPeerError
 from dkronpy.cluster.rpc.endpoint import ChannelPool, RpcEndpoint
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
 
 PATH: Final = "/lanes/store"

@@ -13,7 +13,7 @@ from aiohttp import web
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 
-from dkronpy.cluster.rpc.tls import HELLO_PATH, NO_CERTIFICATE_STATUS
+from dkronpy.cluster.rpc.app import HELLO_PATH, NO_CERTIFICATE_STATUS
 from dkronpy.util.tls.outgoing import default_context
 from dkronpy.util.tls.pem import PemFile, check_validity_period
 from dkronpy.util.tls.port import BadCertificateError, CertificateExpiry, CertificateReloader

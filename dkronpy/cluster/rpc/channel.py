@@ -16,7 +16,7 @@ from aiohttp import ClientWebSocketResponse, WSMsgType, web
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST
+from dkronpy.cluster.rpc.app import PROTOCOL_NEWEST, PROTOCOL_OLDEST
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.util.tasks import cancel_and_wait
 

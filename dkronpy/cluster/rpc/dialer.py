@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 import aiohttp
 from aiohttp import ClientError, ClientSession, ClientWebSocketResponse, WSServerHandshakeError
 
+from dkronpy.cluster.rpc.app import NO_CERTIFICATE_STATUS
 from dkronpy.cluster.rpc.channel import ChannelError
-from dkronpy.cluster.rpc.tls import NO_CERTIFICATE_STATUS
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.tls.outgoing import explain_connection_error
 

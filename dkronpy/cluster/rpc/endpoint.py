@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 from aiohttp import web
 
 from dkronpy.cluster.rpc import channel as channels
+from dkronpy.cluster.rpc.app import Handler, websocket_handler
 from dkronpy.cluster.rpc.channel import (
     MAX_FRAME_BYTES,
     ChannelError,
@@ -26,7 +27,6 @@ from dkronpy.cluster.rpc.channel import (
     primary_key,
 )
 from dkronpy.cluster.rpc.dialer import Dialer, WrongPeerError
-from dkronpy.cluster.rpc.tls import Handler, websocket_handler
 from dkronpy.core.values.units import TimeNs
 
 log = logging.getLogger(__name__)

@@ -17,9 +17,9 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.cluster.node.limits import why_forbidden
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.dialer import rpc_timeout
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.member import Member

@@ -11,9 +11,9 @@ from typing import Final
 import msgspec
 
 from dkronpy.cluster.leader.resources import TermContext, TermTask
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.dialer import rpc_timeout
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.features.feature import FeatureHost
 from dkronpy.features.migration.cutover.coordinator import CutoverCoordinator

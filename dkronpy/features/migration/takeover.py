@@ -65,7 +65,7 @@ class DkronTakeover(Writer):
 
     def check_addresses(self) -> None:
         """Warn if Dkron's clients and nodes can't reach this server, because its default addresses differ."""
-        unset = [name for name in ("http_addr", "bind_addr") if name not in self._settings.model_fields_set]
+        unset = [name for name in ("http_addr", "bind_addr") if name not in self._settings.given_fields]
         if self._has_data and unset:
             names = " and ".join(unset).replace("_", "-")
             log.warning("unlike Dkron, this server only listens on loopback by default: set %s", names)

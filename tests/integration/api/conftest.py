@@ -35,7 +35,7 @@ async def api(node: ApiNode) -> AsyncIterator[TestClient]:
 @pytest.fixture
 def signed_in(node: ApiNode, api: TestClient) -> SignedIn:
     """The same node, but it demands a sign-in."""
-    node.settings = node.settings.model_copy(update={"tokens": TOKENS})
+    node.settings = node.settings.with_values(tokens=TOKENS)
     return SignedIn(node, api)
 
 

@@ -231,7 +231,7 @@ async def api_node(
     classes = FEATURES if features else []
     keys = Keys("dkron", FEATURE_KINDS if features else ())
     mirror = Mirror(kept, keys)
-    config = Settings.model_validate({"server": True, "node_name": NODE, "data_dir": directory, **settings})
+    config = Settings(**{"server": True, "node_name": NODE, "data_dir": directory, **settings})
     cluster = FakeCluster(config.node_name)
     faults: list[str] = []
     messenger: Any = FakeMessenger()

@@ -15,7 +15,7 @@ if __name__ == "__main__":
     build = ReplicationContext.__init__
 
     def cramped(self: ReplicationContext, settings: Settings, *others: object) -> None:
-        build(self, settings.model_copy(update={"etcd_quota": 16 << 20}), *others)
+        build(self, settings.with_values(etcd_quota=16 << 20), *others)
 
     ReplicationContext.__init__ = cramped
     log.MAX_LOG_BYTES = 4 << 20  # as with the least quota that is allowed, the history's log alone can't fill it

@@ -45,7 +45,7 @@ class Lonely:
 
 
 def settings(folder: Path, **given: object) -> Settings:
-    return Settings.model_validate({"data_dir": folder, "retry_join": ["10.0.0.1"], **given})
+    return Settings(**{"data_dir": folder, "retry_join": ["10.0.0.1"], **given})
 
 
 async def test_retries_become_slower(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

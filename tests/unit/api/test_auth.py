@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from dkronpy.api.auth.origin import is_node_host, is_own_page, is_same_origin, parse_host_name
 from dkronpy.cluster.config import Settings
 
-SETTINGS = Settings.model_validate({"server": True, "node_name": "node1"})
+SETTINGS = Settings(server=True, node_name="node1")
 
 
 @pytest.mark.parametrize(
@@ -29,7 +29,7 @@ def test_any_host_header_is_handled(host: str) -> None:
 
 
 def test_public_url_names_the_node_and_its_pages() -> None:
-    settings = Settings.model_validate({"server": True, "public_url": "https://Cron.example:8443/east"})
+    settings = Settings(server=True, public_url="https://Cron.example:8443/east")
     assert is_node_host("cron.example", settings)
     for headers, own in (
         ({"Origin": "https://cron.example:8443"}, True),

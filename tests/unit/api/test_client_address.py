@@ -13,7 +13,7 @@ from multidict import CIMultiDict
 from dkronpy.api.base.client_address import client_address
 from dkronpy.cluster.config import Settings
 
-SETTINGS = Settings.model_validate({"server": True, "trusted_proxies": ["10.0.0.5", "10.1.0.0/16", "fd00::/64"]})
+SETTINGS = Settings(server=True, trusted_proxies=["10.0.0.5", "10.1.0.0/16", "fd00::/64"])
 
 
 def sent(remote: str, *forwarded: str, settings: Settings = SETTINGS) -> str:
@@ -53,7 +53,7 @@ def test_the_sender_is_the_last_address_that_is_no_trusted_proxy(forwarded: list
 
 def test_a_proxy_that_signs_people_in_is_trusted_too() -> None:
     proxy = {"auth_proxy_header": "Remote-User", "auth_proxy_from": ["10.0.0.0/24"]}
-    settings = Settings.model_validate({"server": True, **proxy})
+    settings = Settings(**{"server": True, **proxy})
     assert sent("10.0.0.5", "192.0.2.7, 10.0.0.9", settings=settings) == "10.0.0.9"
 
 

@@ -15,13 +15,11 @@ from dkronpy.api.auth.oidc.users import SignedInUser, find_proxy_user
 from dkronpy.api.base.responses import HttpError
 from dkronpy.cluster.config import Settings, load
 
-SETTINGS = Settings.model_validate(
-    {
-        "server": True,
-        "auth_proxy_header": "Remote-User",
-        "auth_proxy_groups_header": "Remote-Groups",
-        "auth_proxy_from": ["10.0.0.5", "192.168.1.0/24", "fd00::/64"],
-    }
+SETTINGS = Settings(
+    server=True,
+    auth_proxy_header="Remote-User",
+    auth_proxy_groups_header="Remote-Groups",
+    auth_proxy_from=["10.0.0.5", "192.168.1.0/24", "fd00::/64"],
 )
 
 
@@ -52,7 +50,7 @@ def test_a_header_that_the_proxy_has_passed_on_does_not_count() -> None:
 
 
 def test_without_the_setting_no_header_names_a_person() -> None:
-    assert asked("10.0.0.5", ("Remote-User", "anna"), settings=Settings.model_validate({"server": True})) is None
+    assert asked("10.0.0.5", ("Remote-User", "anna"), settings=Settings(server=True)) is None
 
 
 @given(st.text(max_size=300))
@@ -64,7 +62,7 @@ def test_names_are_short_and_printable(text: str) -> None:
 
 def settings_error(**settings: Any) -> str:
     with pytest.raises(ValueError, match=r"\w") as caught:
-        Settings.model_validate({"server": True, **settings})
+        Settings(**{"server": True, **settings})
     return str(caught.value)
 
 
@@ -89,8 +87,8 @@ def test_warns_of_a_provider_without_tls() -> None:
 def test_people_who_sign_in_protect_an_open_api() -> None:
     assert "open to other machines" in settings_error(http_addr=":8080")
     login = {"oidc_issuer": "https://login.example.com/", "oidc_client_id": "dkron"}
-    opened = Settings.model_validate({"server": True, "http_addr": ":8080", **login})
+    opened = Settings(**{"server": True, "http_addr": ":8080", **login})
     assert opened.requires_authentication
     assert opened.oidc_issuer.endswith("/")
     proxy = {"auth_proxy_header": "Remote-User", "auth_proxy_from": ["10.0.0.5"]}
-    assert Settings.model_validate({"server": True, "http_addr": ":8080", **proxy}).requires_authentication
+    assert Settings(**{"server": True, "http_addr": ":8080", **proxy}).requires_authentication

@@ -17,9 +17,9 @@ from dkronpy.cluster.replication.history.log import HistoryLog, delete_logs
 from dkronpy.cluster.replication.history.replica_file import AppliedPart, ReplicaFile, ReplicaState
 from dkronpy.cluster.replication.history.transfer import PATH
 from dkronpy.cluster.replication.history.writer import WRITE_TIMEOUT_SECONDS, HistoryLogWriter
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.storage.history.changes import HistoryChange

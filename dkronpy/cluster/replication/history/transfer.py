@@ -14,10 +14,10 @@ import msgspec
 from aiohttp import ClientError
 
 from dkronpy.cluster.replication.history.replica_file import ReplicaFile
+from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider, RpcChannel, message_stream
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.storage.history.contract import HistoryError
 
 log = logging.getLogger(__name__)

@@ -47,7 +47,7 @@ async def alone(tmp_path: Path) -> AsyncIterator[TestClient]:
 async def shared(node: ApiNode, api: TestClient) -> SignedIn:
     """A cluster that also has `THEIRS`, and demands a sign-in."""
     await fill(node, api, MINE + THEIRS)
-    node.settings = node.settings.model_copy(update={"tokens": TOKENS})
+    node.settings = node.settings.with_values(tokens=TOKENS)
     signed_in = SignedIn(node, api)
     await signed_in.role("a-team", level="runner", jobs=["a-*"])
     await signed_in.role("a-visitor", level="viewer", jobs=["a-*"])

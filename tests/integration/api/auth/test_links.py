@@ -150,7 +150,7 @@ async def test_a_link_needs_no_token_but_allows_nothing_else(node: ApiNode) -> N
         FileToken(TokenScope.WRITE, "ann", hashlib.sha256(b"w" * 20).digest()),
         FileToken(TokenScope.READ, "bob", hashlib.sha256(b"r" * 20).digest()),
     )
-    node.settings = node.settings.model_copy(update={"tokens": tokens})
+    node.settings = node.settings.with_values(tokens=tokens)
     async with TestClient(TestServer(node.app)) as api:
         ann, bob = ({"Authorization": f"Bearer {token * 20}"} for token in "wr")
         await api.post("/v1/jobs", json=job(), headers=ann)

@@ -173,9 +173,9 @@ async def test_tokens(opened: Open) -> None:
 
 async def test_changed_settings_apply_immediately(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    node.settings = node.settings.model_copy(update={"tokens": TOKENS})
+    node.settings = node.settings.with_values(tokens=TOKENS)
     await problem(await api.get("/v1/jobs"), 401)
-    node.settings = node.settings.model_copy(update={"tokens": (), "node_name": "other.example"})
+    node.settings = node.settings.with_values(tokens=(), node_name="other.example")
     assert (await api.get("/v1/jobs", headers={"Host": "other.example"})).status == 200
 
 

@@ -46,7 +46,7 @@ async def api(node: ApiNode) -> AsyncGenerator[TestClient]:
 
 
 def change(node: ApiNode, **settings: Any) -> None:
-    node.settings = Settings.model_validate({**dict(node.settings), **settings})
+    node.settings = Settings(**{**dict(node.settings), **settings})
 
 
 async def sign_in(api: TestClient, page: str = "") -> ClientResponse:

@@ -33,7 +33,7 @@ async def test_the_command_has_the_key_in_use(node: ApiNode, api: TestClient) ->
 
 
 async def test_a_reader_gets_no_command_and_makes_no_choice(node: ApiNode, api: TestClient) -> None:
-    node.settings = node.settings.model_copy(update={"tokens": TOKENS})
+    node.settings = node.settings.with_values(tokens=TOKENS)
     read = {"Authorization": "Bearer read-secret"}
     await problem(await api.get("/v1/join-command", headers=read), 403)
     await problem(await api.post("/v1/untagged", json={"run_on": "all"}, headers=read), 403)

@@ -72,7 +72,7 @@ async def test_a_cluster_without_a_key(api: TestClient) -> None:
 
 async def test_a_reader_does_not_see_keys(node: ApiNode, api: TestClient) -> None:
     node.cluster.keys = FakeKeyring()
-    node.settings = node.settings.model_copy(update={"tokens": TOKENS})
+    node.settings = node.settings.with_values(tokens=TOKENS)
     read, write = ({"Authorization": f"Bearer {word}-secret"} for word in ("read", "write"))
     await problem(await api.get("/v1/keyring", headers=read), 403)
     assert (await api.head("/v1/keyring", headers=read)).status == 403

@@ -227,7 +227,7 @@ async def test_without_a_key_there_are_no_secrets(node: ApiNode, api: TestClient
 
 async def test_a_channel_says_what_it_lacks(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "--host" in (await put(api, "ops", 201, mail="ops@example.com"))["fault"]
-    node.settings = node.settings.model_copy(update={"mail_host": "smtp.example.com"})
+    node.settings = node.settings.with_values(mail_host="smtp.example.com")
     assert (await put(api, "ops", mail="ops@example.com"))["fault"] == ""
     monkeypatch.setattr("dkronpy.features.alerts.messages.transports.apprise.find_spec", lambda _: None)
     assert "pip install" in (await put(api, "chat", 201, apprise="ntfy://topic"))["fault"]

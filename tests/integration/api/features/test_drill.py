@@ -64,7 +64,7 @@ async def test_a_drill_is_recorded_and_its_probe_expires_and_tells_nobody(node: 
     assert node.cluster.strikes == [FaultInjection(DrillFault.FREEZE, NODE, 1, AT, 5 * SECOND)]
     probe = node.mirror.jobs[DRILL_JOB_NAME].value
     assert (probe.notify.to, probe.expires_at) == ((), AT + 67 * SECOND)
-    hooked = node.settings.model_copy(update={"cronitor_endpoint": "http://127.0.0.1:1"})
+    hooked = node.settings.with_values(cronitor_endpoint="http://127.0.0.1:1")
     assert [*end_report_receivers(hooked, probe)] == []
     act = ("drilled", NODE, "freeze for 5s")
     await recorded(

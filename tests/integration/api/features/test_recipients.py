@@ -129,8 +129,8 @@ async def test_a_draft_must_have_valid_fields(api: TestClient) -> None:
 
 
 async def test_what_the_settings_send_after_every_run(node: ApiNode, api: TestClient) -> None:
-    node.settings = node.settings.model_copy(
-        update={"mail_host": "smtp.example.com", "cronitor_endpoint": "https://cronitor.example/x"}
+    node.settings = node.settings.with_values(
+        mail_host="smtp.example.com", cronitor_endpoint="https://cronitor.example/x"
     )
     await create(api, "a", **OWNED)
     found = await told(api, "a")

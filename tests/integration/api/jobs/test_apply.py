@@ -207,7 +207,7 @@ async def test_a_long_chain_of_parents(api: TestClient) -> None:
 
 async def test_a_dry_run_needs_no_token_that_may_write(node: ApiNode, api: TestClient) -> None:
     tokens = (FileToken(TokenScope.READ, "dashboard", hashlib.sha256(b"secret").digest()),)
-    node.settings = node.settings.model_copy(update={"tokens": tokens})
+    node.settings = node.settings.with_values(tokens=tokens)
     for dry_run, status in ((True, 200), (False, 403)):
         body, headers = {"jobs": [job()], "dry_run": dry_run}, {"Authorization": "Bearer secret"}
         async with api.post("/v1/apply", json=body, headers=headers) as response:

@@ -40,7 +40,7 @@ def team(node: ApiNode, monkeypatch: pytest.MonkeyPatch) -> Any:
         access = Access((Role("a", level, jobs=("team-a-*",)),))
         monkeypatch.setattr(Authenticator, "authenticate", lambda *_: ApiCaller("ann", access))
         monkeypatch.setattr(Settings, "requires_authentication", True)
-        node.settings = node.settings.model_copy()  # Settings are immutable, so the server only reads new ones.
+        node.settings = node.settings.with_values()  # Settings are immutable, so the server only reads new ones.
 
     return sign_in
 

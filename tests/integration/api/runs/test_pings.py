@@ -133,9 +133,7 @@ async def test_a_ping_needs_no_token_and_may_use_any_host_name(api: TestClient, 
     await external(api)
     path = await ping_path(api)
     await ping(api, path, Host="cron.example.com")
-    node.settings = node.settings.model_copy(
-        update={"tokens": (_token("w", TokenScope.WRITE), _token("r", TokenScope.READ))}
-    )
+    node.settings = node.settings.with_values(tokens=(_token("w", TokenScope.WRITE), _token("r", TokenScope.READ)))
     await ping(api, path, Host="cron.example.com")
     await problem(await api.get("/v1/jobs/job1/ping"), 401)
     await problem(await api.get("/v1/jobs/job1/ping", headers={"Authorization": f"Bearer {'r' * 32}"}), 403)

@@ -12,6 +12,7 @@ import pytest
 from aiohttp import ClientError, web
 from aiohttp.test_utils import TestClient, TestServer
 
+from dkronpy.cluster.rpc.app import PROTOCOL_NEWEST, PROTOCOL_OLDEST, websocket_handler
 from dkronpy.cluster.rpc.channel import (
     NONCE_BYTES,
     ChannelError,
@@ -22,7 +23,6 @@ from dkronpy.cluster.rpc.channel import (
     run_channel,
     server_handshake,
 )
-from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST, websocket_handler
 
 OLD, NEW, OTHER = (os.urandom(16) for _ in range(3))
 

@@ -8,8 +8,8 @@ from contextlib import AsyncExitStack
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
+from dkronpy.cluster.rpc.app import websocket_handler
 from dkronpy.cluster.rpc.dialer import Dialer, open_session
-from dkronpy.cluster.rpc.tls import websocket_handler
 
 
 async def test_keeps_connections_to_hundreds_of_nodes() -> None:

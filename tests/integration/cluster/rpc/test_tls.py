@@ -13,10 +13,10 @@ import pytest
 from aiohttp import ClientSession, web
 
 from dkronpy.agent.listening import listen
+from dkronpy.cluster.rpc.app import HELLO_PATH, build_rpc_app, websocket_handler
 from dkronpy.cluster.rpc.certificates import RpcTls, load_rpc_tls
 from dkronpy.cluster.rpc.channel import ChannelError, RpcChannel, client_handshake, server_handshake
 from dkronpy.cluster.rpc.dialer import Dialer
-from dkronpy.cluster.rpc.tls import HELLO_PATH, build_rpc_app, websocket_handler
 from tests.support.certificates import Authority, make_certificates
 from tests.support.mentions import Mentions
 from tests.support.processes import HOST, free_port

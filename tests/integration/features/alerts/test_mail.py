@@ -68,10 +68,10 @@ async def test_encryption_and_login(certificates: Path, encryption: str) -> None
     with mail_server(**tls, login=("dkron", "geheim")) as server:
         here = world(server)
         here.channel("ops", mail={"to": "ops@example.com", "encryption": encryption})
-        here.settings = here.settings.model_copy(update={"mail_username": "dkron", "mail_password": "geheim"})
+        here.settings = here.settings.with_values(mail_username="dkron", mail_password="geheim")
         await here.messenger.send("id", notification(failed("backup")))
         assert [(mail.encrypted, mail.username) for mail in server.mails] == [(True, "dkron")]
-        here.settings = here.settings.model_copy(update={"mail_password": "falsch"})
+        here.settings = here.settings.with_values(mail_password="falsch")
         assert re.search(
             rf"{HOST}:{server.port} .*login of dkron.*mail-username.*mail-password$",
             await why(here.messenger.send("id", notification(failed("backup")))),

@@ -111,7 +111,7 @@ async def test_unknown_files_are_404(web: TestClient) -> None:
 
 async def test_the_dashboard_loads_without_a_token_but_its_data_does_not(node: ApiNode, web: TestClient) -> None:
     token = FileToken(name="a", digest=hashlib.sha256(b"secret").digest(), scope=TokenScope.READ)
-    node.settings = node.settings.model_copy(update={"tokens": (token,)})
+    node.settings = node.settings.with_values(tokens=(token,))
     for path in ("/ui/", "/ui", "/dashboard/"):
         assert (await web.get(path)).status == 200, path
     assert (await web.get("/", headers=HTML)).status == 200
@@ -132,7 +132,7 @@ async def test_other_sites_can_only_link_to_the_dashboard(web: TestClient) -> No
 
 
 async def test_vary_names_both_the_encoding_and_the_origin(node: ApiNode, web: TestClient) -> None:
-    node.settings = node.settings.model_copy(update={"cors_origin": ("https://cron.example",)})
+    node.settings = node.settings.with_values(cors_origin=("https://cron.example",))
     page = await web.get("/ui/", headers={"Origin": "https://cron.example"})
     assert page.headers.getall("Vary") == ["Accept-Encoding", "Origin"]
     assert page.headers.getall("Access-Control-Allow-Origin") == ["https://cron.example"]

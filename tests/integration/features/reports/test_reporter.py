@@ -259,7 +259,7 @@ async def test_a_reload_applies_to_reports_that_wait(web, quick):
         bench.add([ended()])
         await eventually(lambda: web.requests)
         with receiver() as other:
-            bench.settings = bench.settings.model_copy(update=hook(other))
+            bench.settings = bench.settings.with_values(**hook(other))
             await eventually(lambda: bench.reported)
             assert len(other.requests) == 1
 

@@ -124,7 +124,7 @@ def settings(consul: Consul, folder: Path, **access: Any) -> Settings:
     """Return the settings of a server that uses this Consul."""
     machines = (consul.address,)
     given = {"server": True, "node_name": "n1", "data_dir": folder, "backend": "consul", "backend_machine": machines}
-    return Settings.model_validate({**given, **access})
+    return Settings(**{**given, **access})
 
 
 def newer(consul: Consul) -> AbstractAsyncContextManager[str]:

@@ -109,7 +109,7 @@ class TestAccessKeys:
     async def test_uses_the_key_in_the_settings(self, dynamodb: DynamoDb, tmp_path: Path) -> None:
         given = {"server": True, "node_name": "n1", "data_dir": tmp_path, "backend": "dynamodb"}
         access = {"backend_machine": (dynamodb.address,), "backend_username": USER, "backend_password": PASSWORD}
-        async with opened(make_store(Settings.model_validate({**given, **access}))) as store:
+        async with opened(make_store(Settings(**{**given, **access}))) as store:
             await store.commit([], [Put("a", b"1")])
 
     async def test_uses_the_key_in_the_environment(self, dynamodb: DynamoDb, monkeypatch: pytest.MonkeyPatch) -> None:

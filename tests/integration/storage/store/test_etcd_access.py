@@ -114,7 +114,7 @@ def settings(etcd: Etcd, folder: Path, **access: Any) -> Settings:
     """Return the settings of a server that uses this etcd."""
     machines = (etcd.address,)
     given = {"server": True, "node_name": "n1", "data_dir": folder, "backend": "etcd", "backend_machine": machines}
-    return Settings.model_validate({**given, **access})
+    return Settings(**{**given, **access})
 
 
 def add_user(etcd: Etcd, user: str, role: str) -> None:

@@ -71,7 +71,7 @@ def settings(redis: Redis, folder: Path, **access: Any) -> Settings:
     """Return the settings of a server that uses this Redis."""
     machines = (redis.address,)
     given = {"server": True, "node_name": "n1", "data_dir": folder, "backend": "redis", "backend_machine": machines}
-    return Settings.model_validate({**given, **access})
+    return Settings(**{**given, **access})
 
 
 class TestServers:

@@ -145,7 +145,7 @@ def settings(address: str, folder: Path, **access: Any) -> Settings:
         "backend": "zookeeper",
         "backend_machine": (address,),
     }
-    return Settings.model_validate({**given, **access})
+    return Settings(**{**given, **access})
 
 
 async def works(store: Store) -> None:

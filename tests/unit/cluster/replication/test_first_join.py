@@ -27,7 +27,7 @@ async def test_a_new_server_waits_for_its_providers(monkeypatch, entry, attempt,
         return []
 
     context = SimpleNamespace(
-        settings=Settings.model_validate({"retry_join": [entry]}),
+        settings=Settings(retry_join=[entry]),
         me=PeerStatus("a", StoreStage.NEW, joins=True),
         probe=SimpleNamespace(unresponsive=[]),
         view=lambda: ClusterView(context.me),

@@ -10,6 +10,7 @@ import msgspec
 import pytest
 from aiohttp import WSMessage, WSMsgType
 
+from dkronpy.cluster.rpc.app import PROTOCOL_NEWEST
 from dkronpy.cluster.rpc.channel import (
     NONCE_BYTES,
     ChannelError,
@@ -18,7 +19,6 @@ from dkronpy.cluster.rpc.channel import (
     RpcChannel,
     server_handshake,
 )
-from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST
 from dkronpy.core.model.nodes.messages import ToLeader, ToNode
 from tests.conftest import FULL
 
