@@ -165,7 +165,10 @@ class ShiftedSchedule(msgspec.Struct, frozen=True, gc=False):
         return self.schedule.size
 
     def next(self, after: TimeNs) -> TimeNs | None:
-        fire = self.schedule.next(after - self.shift)
+        return self.delay(self.schedule.next(after - self.shift))
+
+    def delay(self, fire: TimeNs | None) -> TimeNs | None:
+        """Return the time to which a fire of ``schedule`` is delayed."""
         return None if fire is None or fire + self.shift >= END_OF_SCHEDULES_NS else fire + self.shift
 
     def count(self, after: TimeNs, until: TimeNs) -> int:

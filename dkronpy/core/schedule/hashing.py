@@ -5,10 +5,11 @@ give the same values, on every server and in every release."""
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import re
 import zlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from dkronpy.core.model.job import HashMethod
@@ -18,12 +19,21 @@ from dkronpy.core.values.schedule_error import ScheduleError
 
 _HASHED_ITEM_PATTERN: Final = re.compile(r"([HR])(?:\((\w{1,4})-(\w{1,4})\))?(?:/(\d{1,4}))?", re.ASCII)
 
+_Template = str | Callable[[str], str]
+"""A fixed text, or a function that returns the text for a job's name."""
+
 
 def hash_in_range(job: str, salt: str, size: int) -> int:
     """Return a number in [0, ``size``), derived from ``job`` with BLAKE2b. Numbers for different values of ``salt``
     (at most 16 characters) are independent."""
-    digest = hashlib.blake2b(job.encode(errors="surrogatepass"), digest_size=8, person=salt.encode()).digest()
-    return int.from_bytes(digest, "big") % size
+    hasher = _empty_hasher(salt).copy()
+    hasher.update(job.encode("utf-8", "surrogatepass"))
+    return int.from_bytes(hasher.digest(), "big") % size
+
+
+@functools.lru_cache(64)
+def _empty_hasher(salt: str) -> hashlib.blake2b:
+    return hashlib.blake2b(digest_size=8, person=salt.encode())
 
 
 def dsari_crc(job: str) -> int:
@@ -57,16 +67,25 @@ def resolve_hashed_fields(texts: Sequence[str], job: str, hash: HashMethod) -> t
 
     ``hash`` selects how ``H`` and ``R`` are derived. As in Dkron, ``~`` is the sum of the name's code points modulo 60,
     60, 24, 28, 12 and 7. Raises ScheduleError."""
-    total = sum(map(ord, job))
-    resolved: list[str] = []
-    for text, field in zip(texts, CRON_FIELDS, strict=True):
-        items = [_resolve_item(item, field, job, hash) for item in text.upper().split(",")]
-        resolved.append(",".join(items).replace("~", str(total % field.modulus + field.low)))
-    return tuple(resolved)
+    return tuple([part if isinstance(part, str) else part(job) for part in _compile_fields(tuple(texts), hash)])
 
 
-def _resolve_item(item: str, field: CronField, job: str, hash: HashMethod) -> str:
-    """Replace the ``H`` or ``R`` of an item with its value."""
+@functools.lru_cache(1024)
+def _compile_fields(texts: tuple[str, ...], hash: HashMethod) -> Sequence[_Template]:
+    """Do the work that is the same for all jobs, because a new leader may have to resolve the fields for a million."""
+    return [_compile_field(text.upper(), field, hash) for text, field in zip(texts, CRON_FIELDS, strict=True)]
+
+
+def _compile_field(text: str, field: CronField, hash: HashMethod) -> _Template:
+    items = [_compile_item(item, field, hash) for item in text.split(",")]
+    if len(items) == 1:
+        return items[0]
+    return lambda job: ",".join([item if isinstance(item, str) else item(job) for item in items])
+
+
+def _compile_item(item: str, field: CronField, hash: HashMethod) -> _Template:
+    if "~" in item:
+        return lambda job: item.replace("~", str(sum(map(ord, job)) % field.modulus + field.low))
     match = _HASHED_ITEM_PATTERN.fullmatch(item)
     if match is None:
         return item
@@ -86,14 +105,19 @@ def _resolve_item(item: str, field: CronField, job: str, hash: HashMethod) -> st
             raise ScheduleError(f"{field.name} {item!r}: the range is reversed: {fix}")
         low = start
         high = end
-    if kind == "H" and hash is HashMethod.DSARI:
-        # These are dsari's quirks: all fields use the same bits, and `H/n` picks from one start value too many.
-        hashed = dsari_crc(job) >> field.croniter_index
-        if step:
-            value = hashed % (int(step) - field.low + 1) + field.low + (low if first else 0)
-        else:
-            value = hashed % (high - low + 1) + low
+    is_dsari = kind == "H" and hash is HashMethod.DSARI
+    # These are dsari's quirks: all fields use the same bits, and `H/n` picks from one start value too many.
+    if is_dsari and step:
+        choices = int(step) - field.low + 1
+        low = field.low + (low if first else 0)
     else:
-        span = high - low + 1 if first else field.modulus
-        value = low + hash_in_range(job, f"{kind} {field.name}", min(span, int(step)) if step else span)
-    return f"{value}-{max(value, high)}/{step}" if step else str(value)
+        span = high - low + 1 if first or is_dsari else field.modulus
+        choices = min(span, int(step)) if step else span
+    salt = f"{kind} {field.name}"
+
+    def resolve(job: str) -> str:
+        choice = (dsari_crc(job) >> field.croniter_index) % choices if is_dsari else hash_in_range(job, salt, choices)
+        value = low + choice
+        return f"{value}-{max(value, high)}/{step}" if step else str(value)
+
+    return resolve

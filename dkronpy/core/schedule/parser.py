@@ -6,6 +6,7 @@ import contextlib
 import difflib
 import functools
 import re
+from collections.abc import Callable
 from typing import Final
 
 from dkronpy.core.model.job import HashMethod
@@ -47,6 +48,8 @@ _ALL_NAMES: Final = (*_CRON_NAMES, *_HASHED_NAMES, "@every", "@at", "@after", "@
 _EXAMPLE_TIME: Final = "2050-01-01T00:00:00Z"
 _HASHED_ITEM_PATTERN: Final = re.compile(r"~|(?<![A-Za-z])[HhRr](?![A-Za-z])")
 """Matches the items whose values are derived from the job's name."""
+_INVALID_CHARACTER_PATTERN: Final = re.compile(r"[^\t -~]")
+_INVALID_IN_RULE_PATTERN: Final = re.compile(r"[^\t\r\n -~]")
 
 
 def parse(text: str, timezone: str = "", *, job: str = "", hash: HashMethod = HashMethod.INDEPENDENT) -> Schedule:
@@ -117,29 +120,35 @@ def _length_error(text: str) -> ScheduleError:
 
 
 def _parse_without_prefix(text: str, timezone: Zone, job: str, hash: HashMethod) -> Schedule:
+    return _prepare(text, timezone, hash)(job)
+
+
+@functools.lru_cache(1024)
+def _prepare(text: str, timezone: Zone, hash: HashMethod) -> Callable[[str], Schedule]:
+    """Do the parsing that is the same for all jobs. Return a function that builds the schedule for a job's name."""
     is_rule = is_icalendar(text)
-    if len(text) > _max_chars(text):
+    if len(text) > MAX_SCHEDULE_CHARS and len(text) > _max_chars(text):
         raise _length_error(text)
-    if invalid := re.search(r"[^\t\r\n -~]" if is_rule else r"[^\t -~]", text):
+    if invalid := (_INVALID_IN_RULE_PATTERN if is_rule else _INVALID_CHARACTER_PATTERN).search(text):
         raise ScheduleError(f"the schedule contains the character {invalid[0]!r}: use only printable ASCII on one line")
     if is_rule:
-        schedule = parse_icalendar(text, timezone, job, hash)
-        return _add_dsari_delay(schedule, job) if hash is HashMethod.DSARI else schedule
+        return _with_dsari_delay(lambda job: parse_icalendar(text, timezone, job, hash), hash)
     words = text.split()
     if not words:
         fix = f"write cron fields such as '*/5 * * * *', or {', '.join(_ALL_NAMES)}"
         raise ScheduleError(f"the schedule is empty: {fix}")
     if (cron := _cron_fields(words, hash)) is None:
-        return _parse_named(words[0].lower(), " ".join(words[1:]), timezone)
+        return lambda _: _parse_named(words[0].lower(), " ".join(words[1:]), timezone)
     texts, hash = cron
     if len(texts) != 6:
         number = f"{len(texts)} field{'s' if len(texts) != 1 else ''}"
         seconds = "last" if hash is HashMethod.DSARI else "first"
         fix = f"write 5 (minute, hour, day of month, month, day of week), or 6 with seconds {seconds}"
         raise ScheduleError(f"the schedule has {number}: {fix}")
-    is_hashed = _HASHED_ITEM_PATTERN.search(" ".join(texts))
-    schedule = _build_cron(resolve_hashed_fields(texts, job, hash) if is_hashed else tuple(texts), timezone)
-    return _add_dsari_delay(schedule, job) if hash is HashMethod.DSARI else schedule
+    fields = tuple(texts)
+    if _HASHED_ITEM_PATTERN.search(" ".join(fields)):
+        return _with_dsari_delay(lambda job: _build_cron(resolve_hashed_fields(fields, job, hash), timezone), hash)
+    return _with_dsari_delay(lambda _: _build_cron(fields, timezone), hash)
 
 
 def resolve_cron_fields(text: str, job: str, hash: HashMethod) -> tuple[str, ...] | None:
@@ -175,9 +184,11 @@ def _cron_fields(words: list[str], hash: HashMethod) -> tuple[list[str], HashMet
     return (["0", *words] if len(words) == 5 else words), hash
 
 
-def _add_dsari_delay(schedule: Schedule, job: str) -> ShiftedSchedule:
-    """Delay a schedule by part of a second, derived from the job's name, as dsari does."""
-    return ShiftedSchedule(schedule, dsari_crc(job) * SECOND // 0xFFFF_FFFF)
+def _with_dsari_delay(build: Callable[[str], Schedule], hash: HashMethod) -> Callable[[str], Schedule]:
+    """In dsari's format, delay each schedule by part of a second that is derived from the job's name."""
+    if hash is not HashMethod.DSARI:
+        return build
+    return lambda job: ShiftedSchedule(build(job), dsari_crc(job) * SECOND // 0xFFFF_FFFF)
 
 
 def _parse_named(name: str, rest: str, timezone: Zone) -> Schedule:

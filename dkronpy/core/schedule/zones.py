@@ -157,7 +157,7 @@ def get_zone_in_schedule(name: str) -> Zone:
 def split_zone_prefix(schedule: str) -> tuple[str, str, str]:
     """Return a schedule's prefix ``TZ=Area/City `` or "", the name in it, and the rest of the schedule."""
     schedule = schedule.strip()
-    prefix = re.match(r"(?:CRON_)?TZ=(\S*)\s*", schedule)
+    prefix = re.match(r"(?:CRON_)?TZ=(\S*)\s*", schedule) if "TZ=" in schedule else None
     return (prefix[0], prefix[1], schedule[prefix.end() :]) if prefix else ("", "", schedule)
 
 

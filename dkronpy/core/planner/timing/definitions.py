@@ -39,6 +39,9 @@ MAX_DEPENDENTS_WAIT_NS = 30 * SECOND
 """How long a new job waits for dependent jobs whose writer may have died. Its fires are caught up afterwards."""
 _EMPTY_STATE = JobState()
 _QUICK_JOBS_PER_YIELD = 100
+_MAX_SHARED_TIMINGS = 100_000
+"""Each one-time job has a timing of its own, and remembering a million would take hundreds of megabytes."""
+_UNKNOWN = None, None
 
 
 class JobBacklog(msgspec.Struct):
@@ -88,21 +91,28 @@ class JobDefinitions:
         firsts: dict[object, tuple[Schedule, TimeNs | None]] = {}
         cursor = self.cursor
         for number, job in enumerate(self.jobs.values()):
-            is_simple = not (job.schedules or job.spread or job.parent_job or job.depends_on or job.handover)
-            timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at
-            key = timing, job.name <= cursor.job
-            schedule, fire = firsts.get(key, (None, None))
-            if is_simple and not job.shadow and schedule is not None and (fire is None or job.since < fire):
-                self.timeline.put_at(job, schedule, fire)
-                if number % _QUICK_JOBS_PER_YIELD:
-                    continue
-            else:
+            if job.schedules or job.parent_job or job.depends_on or job.handover or job.shadow:
                 self._update_dependents(None, job)
                 self.adopt(job)
-                schedule = self.timeline.schedule(job)
-                if is_simple and schedule is not None and not depends_on_job(job.schedule, job.hash):
-                    firsts[key] = schedule, next_fire(job, schedule, cursor.decided_until(job.name))
-            yield
+                yield
+                continue
+            timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at
+            key = timing, job.name <= cursor.job
+            schedule, fire = _UNKNOWN if job.spread else firsts.get(key, _UNKNOWN)
+            if schedule is None:
+                yield
+                if (schedule := _compile_or_log(job)) is None:
+                    continue
+                fire = next_fire(job, schedule, cursor.decided_until(job.name))
+                if not job.spread and not depends_on_job(job.schedule, job.hash):
+                    if len(firsts) >= _MAX_SHARED_TIMINGS:
+                        firsts.clear()
+                    firsts[key] = schedule, fire
+            elif not number % _QUICK_JOBS_PER_YIELD:
+                yield
+            if fire is not None and fire <= job.since:
+                fire = next_fire(job, schedule, job.since)
+            self.timeline.put_at(job, schedule, fire)
         for name, state in self.states.notable().items():
             if state.spent and name in self.jobs and self.jobs[name].ephemeral:
                 self.timeline.remove(name)
@@ -129,11 +139,7 @@ class JobDefinitions:
             return None
         if (known := self.timeline.schedule(job)) is not None:
             return known
-        try:
-            return compile_schedule(job)
-        except ScheduleError as error:
-            log.error("can't read the schedule of a stored job, so it doesn't fire: %s", error, extra={"job": job.name})
-            return None
+        return _compile_or_log(job)
 
     def edits_to_adopt(self, name: str) -> list[Edit]:
         """Return the edits to adopt next: those of an adoption that has begun, or else all that apply."""
@@ -282,6 +288,14 @@ class JobDefinitions:
             if not self.backlog_spans(job.name, ()):
                 del self.backlogs[job.name]
             yield
+
+
+def _compile_or_log(job: Job) -> Schedule | None:
+    try:
+        return compile_schedule(job)
+    except ScheduleError as error:
+        log.error("can't read the schedule of a stored job, so it doesn't fire: %s", error, extra={"job": job.name})
+        return None
 
 
 def _split_at(time: TimeNs, parts: Sequence[tuple[Job, TimeNs, TimeNs]]) -> Iterator[tuple[Job, TimeNs, TimeNs]]:

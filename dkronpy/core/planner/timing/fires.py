@@ -16,7 +16,7 @@ ON_TIME_TOLERANCE_NS = SECOND
 """A fire that is decided within this time is on time, whatever the catch-up policy."""
 
 TOO_LATE_REASONS: Final = frozenset({Reason.OUTSIDE_WINDOW, Reason.SUPERSEDED, Reason.NOT_WANTED})
-_MAX_CACHED_SCHEDULES: Final = 1024
+_MAX_CACHED_SCHEDULES: Final = 4096
 _next_fire_cache: Final[dict[int, tuple[Schedule, int, int | None]]] = {}
 """By a schedule's `id`: the schedule (so that the id is not reused), a time, and the first fire after that time."""
 
@@ -24,11 +24,19 @@ _next_fire_cache: Final[dict[int, tuple[Schedule, int, int | None]]] = {}
 def compile_schedule(job: Job) -> Schedule:
     """Return the job's schedule, which never fires if the job has none. Raises ScheduleError."""
     hash_seed = job.hash_id or job.name
-    if not job.schedules and job.spread < SECOND:  # This is true for nearly all jobs.
-        return parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)
+    if job.schedules:
+        schedule = _combine_schedules(job, hash_seed)
+    else:
+        schedule = parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)
+    if job.spread < SECOND:
+        return schedule
+    return ShiftedSchedule(schedule, hash_in_range(hash_seed, "spread", job.spread // SECOND) * SECOND)
+
+
+def _combine_schedules(job: Job, hash_seed: str) -> Schedule:
     parts: list[SchedulePart] = []
-    if job.schedule or not job.schedules:
-        parts.append(SchedulePart(parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)))
+    if job.schedule:
+        parts.append(SchedulePart(parse(job.schedule, job.timezone, job=hash_seed, hash=job.hash)))
     for index, entry in enumerate(job.schedules):
         try:
             schedule = parse(entry.schedule, entry.timezone or job.timezone, job=hash_seed, hash=job.hash)
@@ -39,10 +47,7 @@ def compile_schedule(job: Job) -> Schedule:
         parts.append(SchedulePart(schedule, entry.env))
     if len(parts) > 1 and any(part.schedule.grace is not None for part in parts):
         raise ScheduleError("@after has its own limit for late starts: put it into a separate job", "schedules")
-    schedule = parts[0].schedule if parts[0].env == {} and len(parts) == 1 else CombinedSchedule(tuple(parts))
-    if job.spread < SECOND:
-        return schedule
-    return ShiftedSchedule(schedule, hash_in_range(hash_seed, "spread", job.spread // SECOND) * SECOND)
+    return parts[0].schedule if parts[0].env == {} and len(parts) == 1 else CombinedSchedule(tuple(parts))
 
 
 def readable_schedule(job: Job) -> Schedule | None:
@@ -56,6 +61,8 @@ def readable_schedule(job: Job) -> Schedule | None:
 def cached_next_fire(schedule: Schedule, after: TimeNs) -> TimeNs | None:
     """Return the schedule's first fire after a time, if any. The result is cached, because several parts of a server
     ask for a new job's next fire, and jobs with equal schedules share one object and are due at the same time."""
+    if type(schedule) is ShiftedSchedule:  # Each job has its own delay, but they share what is delayed.
+        return schedule.delay(cached_next_fire(schedule.schedule, after - schedule.shift))
     cached = _next_fire_cache.get(id(schedule))
     if cached is not None and cached[1] <= after and (cached[2] is None or after < cached[2]):
         return cached[2]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import random
 
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
+from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.values.units import DAY, HOUR
 
 NOW = 1_800_000_000_000_000_000
@@ -32,6 +34,18 @@ def test_jobs_with_the_same_timing_get_their_own_first_fires():
     jobs[-1] = replace(jobs[-1], ephemeral=True)
     jobs += [Job("later", NOW + HOUR, schedule="@hourly"), Job("off", 1, schedule="@hourly", disabled=True)]
     jobs += [Job("child", 1, schedule="@hourly", parent_job="a")]
+    assert first_fires(jobs) == {"c": 0, "d": 0, "a": HOUR, "b": HOUR, "later": 2 * HOUR}
+
+
+def test_jobs_with_their_own_fire_times_share_none():
+    kinds = itertools.product(["@hourly", "@H-hourly"], [0, HOUR // 2, 2 * HOUR], [1, NOW + HOUR], range(3))
+    jobs = [Job(f"job-{n}", since, schedule=text, spread=spread) for n, (text, spread, since, _) in enumerate(kinds)]
+    expected = {job.name: compile_schedule(job).next(max(NOW - 1, job.since)) - NOW for job in jobs}
+    assert first_fires([Job("unreadable", 1, schedule="@someday"), *jobs]) == expected
+
+
+def first_fires(jobs):
+    """Return the time from `NOW` to each job's first fire under a new leader."""
     states = {job.name: JobState(adopted=job.since, spent=job.ephemeral) for job in jobs}
     snapshot = SchedulerSnapshot({job.name: job for job in jobs}, states, (), {}, {}, {}, Cursor(NOW, "b"), None)
     timeline = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW).timeline
@@ -39,4 +53,4 @@ def test_jobs_with_the_same_timing_get_their_own_first_fires():
     while (head := timeline.peek()) is not None:
         fires[head[1]] = head[0] - NOW
         timeline.remove(head[1])
-    assert fires == {"c": 0, "d": 0, "a": HOUR, "b": HOUR, "later": 2 * HOUR}
+    return fires
