@@ -39,8 +39,8 @@ from tests.support.callbacks import Call, callback_job, receiving
 PROBES = {"urgent": {"notify": {"level": "urgent"}}, "priority": {"priority": 50}, "ordinary": {}}
 PROBE_PERIOD = 10
 """Of each kind, one probe fires every second. A call is taken for the last fire of its probe before it."""
-SLOWEST_CREATION = 650
-"""The jobs begin to fire at the time at which they all exist, if only so many are created each second."""
+CREATION_BARE_CALLS = 7
+"""The jobs begin to fire at the time at which they all exist, if creating one takes as long as so many bare calls."""
 BURST_PATIENCE = 20
 """A burst is over when none of its calls has arrived for this many seconds."""
 
@@ -105,7 +105,8 @@ class Load:
 class Measurement:
     """One load on one server. The receiver adds to `calls`."""
 
-    def __init__(self, server: Agent, load: Load, url: str, calls: list[Call]) -> None:
+    def __init__(self, server: Agent, load: Load, url: str, calls: list[Call], bare_seconds: float) -> None:
+        self._creation_seconds = int(load.jobs * CREATION_BARE_CALLS * bare_seconds) + 3
         self._server = server
         self._load = load
         self._url = url
@@ -132,7 +133,7 @@ class Measurement:
     def _create_jobs(self) -> int:
         """Return the second at which the measurement begins."""
         load = self._load
-        first = int(time.time()) + load.jobs // SLOWEST_CREATION + 2
+        first = int(time.time()) + self._creation_seconds
         fields = {"concurrency": "forbid", "starts_at": time.strftime("%FT%TZ", time.gmtime(first))}
         if load.burst:
             fields |= {"schedule": time.strftime("%S %M %H * * *", time.gmtime(first)), "catchup": {"window": "10m"}}
@@ -149,7 +150,7 @@ class Measurement:
         if not load.burst:  # At least one period passes first, in which connections are made and a backlog builds up.
             return (max(int(time.time()), first) // load.every + 2) * load.every
         if time.time() > first - 1:
-            raise RuntimeError(f"fewer than {SLOWEST_CREATION} jobs were created each second")
+            raise RuntimeError(f"creating the jobs took more than {self._creation_seconds} s")
         return first
 
     def _wait(self, start: int) -> None:
@@ -194,7 +195,7 @@ def measure(start_server: Callable[[], AbstractContextManager[Agent]], load: Loa
     calls: list[Call] = []
     with receiving(calls.append) as url, start_server() as server:
         try:
-            each = Measurement(server, load, url, calls).run()
+            each = Measurement(server, load, url, calls, max(bare_calls)).run()
         except (RuntimeError, TimeoutError, aiohttp.ClientError) as error:
             print(f"  failed: {error!r}")
             return

@@ -17,7 +17,7 @@ from dkronpy.core.planner.due import fires
 from dkronpy.core.planner.state import load
 from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import PendingDispatch, Step
-from dkronpy.core.planner.timing import lanes
+from dkronpy.core.planner.timing import lanes, timeline
 from dkronpy.core.values.units import MILLISECOND, SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_backfills import done, wanted
@@ -33,6 +33,8 @@ URGENT = NotifySettings(level=Urgency.URGENT)
 def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a few dozen jobs do what takes thousands."""
     monkeypatch.setattr(lanes, "MIN_CROWD_JOBS", 3)
+    monkeypatch.setattr(timeline, "MIN_BURST_FIRES", 4)
+    monkeypatch.setattr(timeline, "MAX_SIMILAR_FIRES", 2)
     monkeypatch.setattr(load, "MIN_NODE_QUEUE_DISPATCHES", 2)
     monkeypatch.setattr(load, "NODE_HEADROOM_DISPATCHES", 40)
     monkeypatch.setattr(load, "MAX_PENDING_RESULTS", 30)
@@ -205,6 +207,35 @@ def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest
     world.steps = 1
     world.advance(3 * SECOND)
     assert [key[0] for key in world.nodes["n1"].starts].index("urgent") < 50
+
+
+def test_other_jobs_do_not_wait_until_a_burst_is_sorted(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fires, "MAX_SORTED_FIRES_PER_STEP", 10)
+    world = SlowWorld(2)
+    world.take_lead()
+    add_crowd(world, 400, schedule="2 * * * * *")
+    world.put(Job("x-urgent", 0, schedule="2 * * * * *", notify=URGENT))
+    world.put(Job("x-important", 0, schedule="2 * * * * *", priority=1))
+    world.put(Job("x-ordinary", 0, schedule="2-4 * * * * *"))
+    world.advance(SECOND)
+    world.steps = 1
+    world.advance(7 * SECOND)
+    assert len(world.delays("x-")) == 5
+    assert max(world.delays("x-")) < SECOND
+    world.finish()
+    check_all(world)
+
+
+def test_a_job_that_expires_during_an_overload_misses_no_later_fire() -> None:
+    world = SlowWorld(1)
+    world.starts["n1"] = 1
+    world.take_lead()
+    add_crowd(world, 60)
+    for number, job in enumerate([*world.store.jobs.values()][::2]):
+        world.put(replace(job, expires_at=world.now + number * SECOND))
+    world.advance(40 * SECOND)
+    world.finish()
+    check_all(world)
 
 
 def test_a_new_leader_does_not_flood_the_nodes_with_old_fires() -> None:

@@ -7,8 +7,8 @@ ahead of it is added to `JobState.early` in the same commit. So no later leader 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from functools import partial
+from dataclasses import dataclass, field
+from functools import lru_cache, partial
 from itertools import islice
 from typing import Final
 
@@ -22,7 +22,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
 from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import Decision, Step
-from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
+from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires, unpack_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, next_fire
 from dkronpy.core.planner.timing.lanes import WaitingFire
 from dkronpy.core.schedule import Schedule
@@ -55,9 +55,10 @@ def _decide_in_order(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bott
     busy = scheduler.load.busy
     last: tuple[int, str] | None = None
     while (head := scheduler.timeline.peek()) is not None and head[0] <= now and step.has_room(2) and not busy:
-        fire, job, schedule = scheduler.timeline.pop()
-        last = head
-        if not _was_decided_early(scheduler, step, job.name, fire, passed=fire):
+        fire, name = last = head
+        job, schedule = scheduler.timeline.take(name)
+        scheduler.timeline.put(job, schedule, fire)
+        if not _was_decided_early(scheduler, step, name, fire, passed=fire):
             apply_decision(scheduler, step, scheduler.exclusions.decide(job, schedule, fire, now, scheduler.pause), now)
     if last is not None:
         step.cursor = scheduler.cursor = replace(scheduler.cursor, time=last[0], job=last[1])
@@ -87,6 +88,8 @@ class _Turns:
     """What is noted for late fires, if the cluster is behind."""
     is_sorted: bool = True
     """Whether all due fires are in their lanes."""
+    overdue: dict[object, list[TimeNs]] = field(default_factory=dict[object, list[TimeNs]])
+    """The results of `_due_after`, which are the same for many jobs of a crowd."""
 
     def take(self) -> Bottleneck | None:
         """Decide fires while the step has room. If all that are left have to wait, return what for."""
@@ -170,9 +173,9 @@ class _Turns:
         # the later ones either. Giving them up one by one, as each expires, would leave no time for runs.
         gives_up = first.reason is Reason.OUTSIDE_WINDOW and fire >= scheduler.load.since
         early = early_fires(scheduler.state(job.name))
-        overdue = list(islice(iterate_fires(partial(next_fire, job, schedule), fire, now), MAX_FIRES_PER_RECORD))
+        overdue = self._due_after(job, schedule, fire)
         for later in overdue:
-            if contains_fire(early, later):
+            if early and contains_fire(early, later):
                 break
             decision = scheduler.exclusions.decide(job, schedule, later, now, scheduler.pause)
             if decision.reason is None:
@@ -186,6 +189,14 @@ class _Turns:
             fires.append(later)
         return [_for_fires(first, fires)], fires
 
+    def _due_after(self, job: Job, schedule: Schedule, fire: TimeNs) -> list[TimeNs]:
+        """Return the job's due fires after this one, as far as one record can hold them."""
+        key = id(schedule), fire, job.expires_at
+        if key not in self.overdue:
+            fires = iterate_fires(partial(next_fire, job, schedule), fire, self.now)
+            self.overdue[key] = list(islice(fires, MAX_FIRES_PER_RECORD))
+        return self.overdue[key]
+
     def _with_cause(self, decision: Decision) -> Decision:
         """Return the decision with the note that the cluster is behind, if that is why it is late."""
         is_late = decision.reason is None and self.now - decision.fire >= ON_TIME_TOLERANCE_NS
@@ -198,8 +209,14 @@ class _Turns:
         scheduler = self.scheduler
         state = scheduler.state(name)
         passed = 0 if scheduler.cursor.sweeps else scheduler.cursor.decided_until(name)
-        packed = pack_fires([*(fire for fire in early_fires(state) if fire > passed), *fires])
-        self.step.set_state(scheduler.states, name, replace(state, early=EarlyFires(0, 0, packed)))
+        early = _updated_early_fires(b"" if state.early is None else state.early.fires, passed, tuple(fires))
+        self.step.set_state(scheduler.states, name, replace(state, early=early))
+
+
+@lru_cache(256)
+def _updated_early_fires(packed: bytes, passed: TimeNs, added: tuple[TimeNs, ...]) -> EarlyFires:
+    """The result is cached, because the jobs of a crowd have the same fires, and packing is slow."""
+    return EarlyFires(0, 0, pack_fires([*(fire for fire in unpack_fires(packed) if fire > passed), *added]))
 
 
 def _for_fires(decision: Decision, fires: Sequence[TimeNs]) -> Decision:

@@ -275,7 +275,7 @@ class JobDefinitions:
         has_older_sweeps = bool(self.cursor.sweeps)
         overdue: list[Job] = []
         while (head := self.timeline.peek()) is not None and head[0] < horizon:
-            _, job, schedule = self.timeline.take()
+            job, schedule = self.timeline.take(head[1])
             self.timeline.put(job, schedule, horizon - 1)
             overdue.append(job)
             yield

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import CatchupPolicy, Job
-from dkronpy.core.planner.timing.timeline import FireTimeline
+from dkronpy.core.planner.timing.timeline import FireTimeline, Position
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -18,8 +18,6 @@ MIN_WINDOW_TO_WAIT_NS: Final = 10 * SECOND
 """A job with a shorter catch-up window is not held back in a crowd, because that alone could make it miss its fire."""
 RUNS_AFTER_MISS: Final = 8
 """A job that has lost fires goes first for up to this many runs. So jobs take turns, and need few records."""
-
-_Position = tuple[TimeNs, str]
 
 
 class Lane(NamedTuple):
@@ -33,7 +31,7 @@ class Lane(NamedTuple):
 
 
 class WaitingFire(NamedTuple):
-    position: _Position
+    position: Position
     job: Job
     schedule: Schedule
     kind: object
@@ -50,9 +48,9 @@ class LanedTimeline(FireTimeline):
         self.turns = 0
         """How many turns have passed since the oldest fire was preferred."""
         # The heaps keep the positions of fires that no longer wait, until these come to the top.
-        self._by_time: list[_Position] = []
-        self._lanes: dict[Lane, list[_Position]] = {}
-        self._fronts: list[tuple[object, _Position, Lane]] = []
+        self._by_time: list[Position] = []
+        self._lanes: dict[Lane, list[Position]] = {}
+        self._fronts: list[tuple[object, Position, Lane]] = []
         """A heap of the open lanes, as (rank, first fire, lane)."""
         self._waiting_by_kind = Counter[object]()
         self._claims: dict[str, int] = {}
@@ -68,7 +66,7 @@ class LanedTimeline(FireTimeline):
         self._claims.pop(name, None)
         super().remove(name)
 
-    def peek(self) -> _Position | None:
+    def peek(self) -> Position | None:
         head = super().peek()
         if not self.waiting:
             return head
@@ -82,14 +80,13 @@ class LanedTimeline(FireTimeline):
     def sort_due(self, now: TimeNs, limit: int, is_urgent: Callable[[Job], bool]) -> bool:
         """Move up to `limit` due fires to their lanes, and return whether that was all."""
         for _ in range(limit):
-            position = super().peek()
-            if position is None or position[0] > now:
+            if (position := self.find_due(now)) is None:
                 return True
-            _, job, schedule = self.take()
+            job, schedule = self.take(position[1])
             self._enter_lane(position, job, schedule, urgent=is_urgent(job))
         return False
 
-    def _enter_lane(self, position: _Position, job: Job, schedule: Schedule, *, urgent: bool) -> None:
+    def _enter_lane(self, position: Position, job: Job, schedule: Schedule, *, urgent: bool) -> None:
         # One-time jobs are all alike, although their times differ.
         kind = urgent, job.priority, "@at" if job.schedule.startswith("@at") else job.schedule
         self._waiting_by_kind[kind] += 1
@@ -140,7 +137,7 @@ class LanedTimeline(FireTimeline):
                 return fire
         return None
 
-    def _first(self, positions: list[_Position]) -> WaitingFire | None:
+    def _first(self, positions: list[Position]) -> WaitingFire | None:
         while positions:
             fire = self.waiting.get(positions[0][1])
             if fire is not None and fire.position is positions[0]:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import heapq
+from collections import Counter, defaultdict
+from typing import Final
 
 import msgspec
 
@@ -11,6 +13,14 @@ from dkronpy.core.planner.timing.fires import next_fire
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import TimeNs
 
+MIN_BURST_FIRES: Final = 2000
+"""This many fires with the same time are a burst."""
+MAX_SIMILAR_FIRES: Final = 200
+"""When a burst has grown by this many fires of similar jobs, further ones belong to its bulk."""
+
+Position = tuple[TimeNs, str]
+"""A fire's time and job, by which fires are ordered."""
+
 
 class _Entry(msgspec.Struct, gc=False):
     job: Job
@@ -18,41 +28,36 @@ class _Entry(msgspec.Struct, gc=False):
     fire: TimeNs | None
 
 
-class FireTimeline:
-    """The next fire of every job, ordered by time and job."""
+class _FireHeap:
+    """Positions in order. They are removed lazily, when `entries` shows that the job no longer fires at that time."""
 
-    def __init__(self) -> None:
-        self._entries: dict[str, _Entry] = {}
+    def __init__(self, entries: dict[str, _Entry], bulk: _FireHeap | None = None) -> None:
+        self._entries = entries
+        self._bulk = bulk
+        """The heap to which this one passes on the bulk of each burst."""
         self._names: dict[TimeNs, list[str]] = {}
-        """A heap of names for each time. They are removed lazily, so a job may no longer fire at that time."""
+        """A heap of names for each time."""
         self._times: list[TimeNs] = []
         """A heap of the keys of `_names`."""
+        self._similar_counts = defaultdict[TimeNs, Counter[object]](Counter)
 
-    def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
-        """Schedule the job by this definition, from its first fire after `after`."""
-        self.put_at(job, schedule, next_fire(job, schedule, after))
-
-    def put_at(self, job: Job, schedule: Schedule, fire: TimeNs | None) -> None:
-        """Like `put`, for a caller that knows the first fire."""
-        self._entries[job.name] = _Entry(job, schedule, fire)
-        if fire is None:
-            return
-        if (names := self._names.get(fire)) is None:
-            self._names[fire] = [job.name]
-            heapq.heappush(self._times, fire)
+    def push(self, time: TimeNs, job: Job) -> None:
+        if (names := self._names.get(time)) is None:
+            self._names[time] = [job.name]
+            heapq.heappush(self._times, time)
+        elif self._bulk and len(names) >= MIN_BURST_FIRES and self._count_similar(time, job) > MAX_SIMILAR_FIRES:
+            self._bulk.push(time, job)
         else:
             heapq.heappush(names, job.name)
 
-    def schedule(self, job: Job) -> Schedule | None:
-        """Return the compiled schedule if the job is scheduled by exactly this definition."""
-        entry = self._entries.get(job.name)
-        return entry.schedule if entry is not None and entry.job is job else None
+    def _count_similar(self, time: TimeNs, job: Job) -> int:
+        """Count one more fire of a burst, and return how many of those are like it."""
+        counts = self._similar_counts[time]
+        kind = job.schedule, job.priority, job.notify.level
+        counts[kind] += 1
+        return counts[kind]
 
-    def remove(self, name: str) -> None:
-        self._entries.pop(name, None)
-
-    def peek(self) -> tuple[TimeNs, str] | None:
-        """Return the next fire as (time, job)."""
+    def peek(self) -> Position | None:
         while self._times:
             time = self._times[0]
             names = self._names[time]
@@ -62,17 +67,52 @@ class FireTimeline:
                     return time, names[0]
                 heapq.heappop(names)
             del self._names[heapq.heappop(self._times)]
+            self._similar_counts.pop(time, None)
         return None
 
-    def take(self) -> tuple[TimeNs, Job, Schedule]:
-        """Remove and return the next fire. The job has no further fires until it is `put` again. Call `peek` first."""
-        time = self._times[0]
-        entry = self._entries[heapq.heappop(self._names[time])]
-        entry.fire = None
-        return time, entry.job, entry.schedule
 
-    def pop(self) -> tuple[TimeNs, Job, Schedule]:
-        """Like `take`, but schedule the job's following fire."""
-        time, job, schedule = self.take()
-        self.put_at(job, schedule, next_fire(job, schedule, time))
-        return time, job, schedule
+class FireTimeline:
+    """The next fire of every job, ordered by time and job."""
+
+    def __init__(self) -> None:
+        self._entries: dict[str, _Entry] = {}
+        self._bulk = _FireHeap(self._entries)
+        """The bulk of each burst is kept apart, because finding the other fires among it would take seconds."""
+        self._ordinary = _FireHeap(self._entries, self._bulk)
+
+    def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
+        """Schedule the job by this definition, from its first fire after `after`."""
+        self.put_at(job, schedule, next_fire(job, schedule, after))
+
+    def put_at(self, job: Job, schedule: Schedule, fire: TimeNs | None) -> None:
+        """Like `put`, for a caller that knows the first fire."""
+        self._entries[job.name] = _Entry(job, schedule, fire)
+        if fire is not None:
+            self._ordinary.push(fire, job)
+
+    def schedule(self, job: Job) -> Schedule | None:
+        """Return the compiled schedule if the job is scheduled by exactly this definition."""
+        entry = self._entries.get(job.name)
+        return entry.schedule if entry is not None and entry.job is job else None
+
+    def remove(self, name: str) -> None:
+        self._entries.pop(name, None)
+
+    def peek(self) -> Position | None:
+        """Return the next fire."""
+        ordinary = self._ordinary.peek()
+        bulk = self._bulk.peek()
+        return min(ordinary, bulk) if ordinary and bulk else ordinary or bulk
+
+    def find_due(self, now: TimeNs) -> Position | None:
+        """Return the oldest due fire, but one from the bulk of a burst only if no other is due."""
+        for heap in (self._ordinary, self._bulk):
+            if (position := heap.peek()) is not None and position[0] <= now:
+                return position
+        return None
+
+    def take(self, name: str) -> tuple[Job, Schedule]:
+        """Remove a job's next fire. The job has no further fires until it is `put` again."""
+        entry = self._entries[name]
+        entry.fire = None
+        return entry.job, entry.schedule

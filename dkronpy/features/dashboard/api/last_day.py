@@ -24,7 +24,7 @@ MINUTES_PER_DAY: Final = 1440
 _RING_MINUTES: Final = MINUTES_PER_DAY + 5
 """Slightly more than a day is kept, because a requested day begins in mid-minute, and the request takes time."""
 MAX_PROBLEM_JOBS: Final = 200
-"""For how many jobs the newest problem is kept."""
+"""For at least this many jobs, the newest problem is kept."""
 _MAX_READ_EXECUTIONS: Final = 10_000
 """The most executions that are read from the history. More would hardly change the result."""
 _PAGE_EXECUTIONS: Final = 1000
@@ -198,8 +198,9 @@ class LastDayCounter(ContextUser):
             known = self._problems.get(execution.job)
             if known is None or _end_time(known) <= end:
                 self._problems[execution.job] = execution
-            if len(self._problems) > MAX_PROBLEM_JOBS:
-                del self._problems[min(self._problems.values(), key=_end_time).job]
+            if len(self._problems) > 2 * MAX_PROBLEM_JOBS:  # A search for each problem would slow a busy leader.
+                newest = sorted(self._problems.values(), key=_end_time)[-MAX_PROBLEM_JOBS:]
+                self._problems = {problem.job: problem for problem in newest}
 
     def _minute_at(self, time: TimeNs) -> MinuteTally | None:
         """Return the minute of this time; None if it is too old, or in the future because of a wrong clock."""
