@@ -1,13 +1,16 @@
 """Measures one server whose jobs call a URL: calls a second, lateness, and processor time beside a bare aiohttp call.
 
     python bench/callbacks_bench.py [--jobs 1000 4000 10000] [--every 5] [--against COMMIT] [--dkron PATH]
-    python bench/callbacks_bench.py --jobs 16000 --every 2 --seconds 90 --probes
+    python bench/callbacks_bench.py --jobs 14000 --overload --probes
     python bench/callbacks_bench.py --jobs 100000 --burst --probes
 
 The jobs have the concurrency `forbid`, and are spread over the seconds of their period unless `--together` is given.
 With `--burst`, they all fire once, in the same second. `--probes` adds a few urgent jobs, a few with a high priority
 and a few ordinary ones, and prints how late they were. `--against` and `--dkron` measure another commit and Dkron's
 program in the same way. The receiver runs in this process, and its processor time only counts for the bare call.
+
+For `--overload`, give a few more jobs than the server can run, so that their rate is its best. The server then gets
+three times that load for five minutes, and the best rate is measured again, because the machine's speed may change.
 """
 
 from __future__ import annotations
@@ -22,7 +25,7 @@ import tempfile
 import time
 from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from statistics import median
@@ -41,8 +44,11 @@ PROBE_PERIOD = 10
 """Of each kind, one probe fires every second. A call is taken for the last fire of its probe before it."""
 CREATION_BARE_CALLS = 7
 """The jobs begin to fire at the time at which they all exist, if creating one takes as long as so many bare calls."""
+KEEPS_UP_SHARE = 0.97
 BURST_PATIENCE = 20
 """A burst is over when none of its calls has arrived for this many seconds."""
+OVERLOAD_SECONDS = 300
+"""An overloaded server records missed fires in waves, which are more than a minute apart."""
 
 
 @contextmanager
@@ -112,8 +118,8 @@ class Measurement:
         self._url = url
         self._calls = calls
 
-    def run(self) -> dict[str, float]:
-        """Create the jobs, watch them, and print the figures. Return each process's seconds for one call."""
+    def run(self) -> tuple[float, dict[str, float]]:
+        """Create and watch the jobs. Print the figures, and return the rate and each process's seconds for a call."""
         start = self._create_jobs()
         time.sleep(max(start - time.time(), 0))
         before = processor_seconds(processes(self._server.process.pid, self._server.data))
@@ -128,7 +134,7 @@ class Measurement:
         print(f"  memory: {sum(map(proportional_mb, named)):.0f} MB")
         if self._load.probes:
             self._print_probes(calls, end - start)
-        return {name: seconds / len(calls) for name, seconds in used.most_common()}
+        return len(own) / (end - start), {name: seconds / len(calls) for name, seconds in used.most_common()}
 
     def _create_jobs(self) -> int:
         """Return the second at which the measurement begins."""
@@ -170,7 +176,7 @@ class Measurement:
     def _describe_rate(self, calls: Sequence[Call], seconds: float) -> str:
         load = self._load
         wanted, got = load.jobs / load.every, len(calls) / seconds
-        if got < 0.97 * wanted:  # A call may then belong to any earlier fire.
+        if got < KEEPS_UP_SHARE * wanted:  # A call may then belong to any earlier fire.
             return f"wanted {wanted:.0f}/s, got {got:.0f}/s"
         late = [(call.at - load.second_of(int(call.job.removeprefix("job-")))) % load.every for call in calls]
         lateness = f"late {percentile(late, 0.5):.2f} s (median), {percentile(late, 0.99):.2f} s (p99)"
@@ -189,20 +195,32 @@ class Measurement:
             print(f"  {kind} probes: {len(own)} calls of about {seconds:.0f}{lateness}")
 
 
-def measure(start_server: Callable[[], AbstractContextManager[Agent]], load: Load) -> None:
-    """Print the figures of one server. The bare call is measured before and after, because machines vary."""
-    bare_calls = bare_call_seconds()
+def measure(start_server: Callable[[], AbstractContextManager[Agent]], load: Load) -> float:
+    """Print the figures of one server, and return its calls a second, or 0 if it has failed."""
+    bare_calls = bare_call_seconds()  # They are measured before and after, because machines vary.
     calls: list[Call] = []
     with receiving(calls.append) as url, start_server() as server:
         try:
-            each = Measurement(server, load, url, calls, max(bare_calls)).run()
+            rate, each = Measurement(server, load, url, calls, max(bare_calls)).run()
         except (RuntimeError, TimeoutError, aiohttp.ClientError) as error:
             print(f"  failed: {error!r}")
-            return
+            return 0
     bare = median(bare_calls + bare_call_seconds())
     parts = ", ".join(f"{name} {seconds * 1e6:.0f} µs = {seconds / bare:.1f}" for name, seconds in each.items())
     total = sum(each.values())
     print(f"  each call: {total * 1e6:.0f} µs = {total / bare:.1f} bare calls of {bare * 1e6:.0f} µs ({parts})")
+    return rate
+
+
+def measure_overload(start_server: Callable[[], AbstractContextManager[Agent]], load: Load) -> None:
+    """Print which share of its best rate a server keeps under three times that load."""
+    if not (before := measure(start_server, load)):
+        return
+    if before >= KEEPS_UP_SHARE * load.jobs / load.every:
+        raise SystemExit("the server has kept up, so its best rate is unknown: raise --jobs")
+    rate = measure(start_server, replace(load, jobs=round(3 * before * load.every), seconds=OVERLOAD_SECONDS))
+    if after := measure(start_server, load):
+        print(f"  overloaded: {rate / before:.0%} of the best rate before, {rate / after:.0%} of the one after")
 
 
 def main() -> None:
@@ -211,7 +229,9 @@ def main() -> None:
     options.add_argument("--every", type=int, default=5, choices=[n for n in range(1, 31) if 60 % n == 0])
     options.add_argument("--seconds", type=int, default=20, help="a multiple of --every")
     options.add_argument("--together", action="store_true")
-    options.add_argument("--burst", action="store_true")
+    kind = options.add_mutually_exclusive_group()
+    kind.add_argument("--burst", action="store_true")
+    kind.add_argument("--overload", action="store_true")
     options.add_argument("--probes", action="store_true")
     options.add_argument("--against", action="append", default=[], metavar="COMMIT")
     options.add_argument("--dkron", metavar="PATH", help="Dkron's program")
@@ -227,7 +247,8 @@ def main() -> None:
         for jobs in given.jobs:
             for name, start_server in servers.items():
                 print(f"{name}, {jobs:,} jobs", flush=True)
-                measure(start_server, Load(jobs, given.every, given.seconds, given.together, given.burst, given.probes))
+                load = Load(jobs, given.every, given.seconds, given.together, given.burst, given.probes)
+                (measure_overload if given.overload else measure)(start_server, load)
                 sys.stdout.flush()
 
 

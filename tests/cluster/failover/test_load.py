@@ -43,15 +43,15 @@ FAULTS: dict[str, tuple[Fault, type[Etcd] | None]] = {
 """Each with the outside store, or None if the servers keep their own."""
 
 
-def add_jobs(cluster: Cluster, url: str, fires: range) -> None:
+def add_jobs(cluster: Cluster, url: str, fires: range, count: int = JOBS, **fields: object) -> None:
     period = {"starts_at": format_rfc3339(fires[0] * SECOND), "expires_at": format_rfc3339(fires[-1] * SECOND + 1)}
 
     def add(number: int) -> None:
         job = callback_job(f"job{number}", "* * * * * *", url) | period | {"tags": TAGS[number % len(TAGS)]}
-        cluster.any().call("POST", "/v1/jobs", job)
+        cluster.any().call("POST", "/v1/jobs", job | fields)
 
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(add, range(JOBS)))
+        list(pool.map(add, range(count)))
 
 
 def outcomes(cluster: Cluster) -> Counter[tuple[str, str]]:
@@ -87,3 +87,32 @@ def test_each_call_arrives_once(
     silence = max(later.at - earlier.at for earlier, later in pairwise(calls))
     table[f"{JOBS} calls/s, {name}"] = [Verdict(missed, doubled, len(calls), silence, machine)]
     assert (missed, doubled) == ([], [])
+
+
+@pytest.mark.full
+def test_each_fire_is_called_or_missed_when_the_leader_dies_during_an_overload(
+    make_cluster: Callable[..., Cluster],
+) -> None:
+    jobs, seconds = 2500, 60
+    cluster = make_cluster(agents=1, store=None)
+    cluster.start()
+    calls: list[Call] = []
+
+    def counters() -> dict[str, tuple[int, int]]:
+        stored = cluster.any().call("GET", "/v1/jobs")
+        return {job["name"]: (job["success_count"], job["missed_count"]) for job in stored}
+
+    with receiving(calls.append) as url:
+        first = int(time.time()) + jobs // 50
+        add_jobs(cluster, url, range(first, first + seconds), jobs, catchup={"window": "15s"})
+        assert time.time() < first, "the jobs were created too slowly"
+        time.sleep(first + seconds / 2 - time.time())
+        machine_killed(cluster, random.Random(1))
+        cluster.start()
+        time.sleep(max(first + seconds - time.time(), 0))
+        until(lambda: min(map(sum, counters().values())) >= seconds, 120, "each fire has an outcome")
+        counted = counters()
+
+    print(f"{jobs * seconds} fires, {len(calls)} calls")
+    assert len({call.header("webhook-id") for call in calls}) == len(calls)
+    assert counted == {job: (count, seconds - count) for job, count in Counter(call.job for call in calls).items()}
