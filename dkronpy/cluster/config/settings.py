@@ -25,6 +25,7 @@ from dkronpy.cluster.config.tokens import FileToken
 from dkronpy.cluster.config.values import OptionalPath, Switch
 from dkronpy.cluster.discovery.providers import ProviderLookup
 from dkronpy.core.model.nodes.limits import parse_allowed_command
+from dkronpy.core.model.runs.execution import DEFAULT_EPHEMERAL_RETENTION_NS
 from dkronpy.core.values.units import (
     DAY,
     MINUTE,
@@ -425,7 +426,7 @@ class Settings(SignInSettings, NotificationSettings):
         DurationNs,
         values.duration(),
         _storage_info("DURATION", "how long the history of an ephemeral job stays after the job has deleted itself"),
-    ] = 10 * MINUTE
+    ] = DEFAULT_EPHEMERAL_RETENTION_NS
 
     log_level: Annotated[
         keys.LogLevel,

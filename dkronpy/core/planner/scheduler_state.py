@@ -16,7 +16,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, ImportedRuns, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.execution import DEFAULT_EPHEMERAL_RETENTION_NS, Execution
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS
 from dkronpy.core.planner.counters import DigestPosition
@@ -32,7 +32,7 @@ from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.planner.timing.definitions import JobDefinitions
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 EXTERNAL_RUN_RETENTION_NS = 120 * SECOND
 """How long a finished run of another scheduler stays in the store, where repeated or late reports can find it."""
@@ -120,7 +120,7 @@ class SchedulerState(JobDefinitions):
         """Deleted jobs, with the time up to which their history is deleted once no such run is left in the store."""
         self.kept_results: OrderedDict[str, TimeNs] = OrderedDict()
         """Like `purging`, for ephemeral jobs whose results can still be read, oldest first."""
-        self.ephemeral_retention: DurationNs = 10 * MINUTE
+        self.ephemeral_retention: DurationNs = DEFAULT_EPHEMERAL_RETENTION_NS
         """How long they can be read. The leader takes this from its settings."""
         self.last_step_was_full = False
         self.loading = self._load(snapshot, now)

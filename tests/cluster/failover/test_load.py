@@ -113,6 +113,5 @@ def test_each_fire_is_called_or_missed_when_the_leader_dies_during_an_overload(
         until(lambda: min(map(sum, counters().values())) >= seconds, 120, "each fire has an outcome")
         counted = counters()
 
-    print(f"{jobs * seconds} fires, {len(calls)} calls")
     assert len({call.header("webhook-id") for call in calls}) == len(calls)
     assert counted == {job: (count, seconds - count) for job, count in Counter(call.job for call in calls).items()}

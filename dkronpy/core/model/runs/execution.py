@@ -13,7 +13,10 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.options.checks import CheckStatus
-from dkronpy.core.values.units import DurationNs, TimeNs
+from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
+
+DEFAULT_EPHEMERAL_RETENTION_NS: Final = 10 * MINUTE
+"""How long the executions of an ephemeral job can be read after the job has deleted itself."""
 
 
 class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
