@@ -127,6 +127,7 @@ def test_users_of_etcd2(tmp_path: Path) -> None:
                 read_store("etcd2", DkronStoreAccess((server.address,), user, password, KEYSPACE))
 
 
+@pytest.mark.needs("consul")
 def test_tokens_of_consul(tmp_path: Path) -> None:
     master = "7f1cf8ac-54f1-4c3e-9d0e-8a2a2e5b7c11"
     server = Consul(tmp_path, acl={"enabled": True, "default_policy": "deny", "tokens": {"master": master}})
