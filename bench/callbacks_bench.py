@@ -43,7 +43,7 @@ PROBES = {"urgent": {"notify": {"level": "urgent"}}, "priority": {"priority": 50
 PROBE_PERIOD = 10
 """Of each kind, one probe fires every second. A call is taken for the last fire of its probe before it."""
 CREATION_BARE_CALLS = 7
-"""The jobs begin to fire at the time at which they all exist, if creating one takes as long as so many bare calls."""
+"""The time allowed for creating each job, in bare calls. The jobs begin to fire when that time is up."""
 KEEPS_UP_SHARE = 0.97
 BURST_PATIENCE = 20
 """A burst is over when none of its calls has arrived for this many seconds."""

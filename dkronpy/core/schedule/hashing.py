@@ -72,7 +72,7 @@ def resolve_hashed_fields(texts: Sequence[str], job: str, hash: HashMethod) -> t
 
 @functools.lru_cache(1024)
 def _compile_fields(texts: tuple[str, ...], hash: HashMethod) -> Sequence[_Template]:
-    """Do the work that is the same for all jobs, because a new leader may have to resolve the fields for a million."""
+    """Do the work that is the same for all jobs, because a new leader may have to load a million jobs."""
     return [_compile_field(text.upper(), field, hash) for text, field in zip(texts, CRON_FIELDS, strict=True)]
 
 
