@@ -10,7 +10,8 @@ and a few ordinary ones, and prints how late they were. `--against` and `--dkron
 program in the same way. The receiver runs in this process, and its processor time only counts for the bare call.
 
 For `--overload`, give a few more jobs than the server can run, so that their rate is its best. The server then gets
-three times that load for five minutes, and the best rate is measured again, because the machine's speed may change.
+three times that load, and the best rate is measured again, because the machine's speed may change. Each of the three
+measurements takes five minutes, because a run costs more once the history has grown.
 """
 
 from __future__ import annotations
@@ -214,12 +215,13 @@ def measure(start_server: Callable[[], AbstractContextManager[Agent]], load: Loa
 
 def measure_overload(start_server: Callable[[], AbstractContextManager[Agent]], load: Load) -> None:
     """Print which share of its best rate a server keeps under three times that load."""
+    load = replace(load, seconds=OVERLOAD_SECONDS)
     if not (before := measure(start_server, load)):
         return
     if before >= KEEPS_UP_SHARE * load.jobs / load.every:
         raise SystemExit("the server has kept up, so its best rate is unknown: raise --jobs")
-    rate = measure(start_server, replace(load, jobs=round(3 * before * load.every), seconds=OVERLOAD_SECONDS))
-    if after := measure(start_server, load):
+    rate = measure(start_server, replace(load, jobs=round(3 * before * load.every)))
+    if rate and (after := measure(start_server, load)):
         print(f"  overloaded: {rate / before:.0%} of the best rate before, {rate / after:.0%} of the one after")
 
 
@@ -235,7 +237,7 @@ def main() -> None:
     options.add_argument("--probes", action="store_true")
     options.add_argument("--against", action="append", default=[], metavar="COMMIT")
     options.add_argument("--dkron", metavar="PATH", help="Dkron's program")
-    options.add_argument("--limit", type=int, default=1200, help="seconds after which the program gives up")
+    options.add_argument("--limit", type=int, default=1500, help="seconds after which the program gives up")
     given = options.parse_args()
     if given.seconds % given.every:
         options.error("--seconds must be a multiple of --every")
