@@ -22,7 +22,7 @@ from tests.support.waiting import until
 
 ROOT = Path(__file__).resolve().parents[2]
 
-_FENCE = re.compile(r"(?P<indent> *)```(?P<language>\w*) ?(?P<name>\S*)")
+_FENCE = re.compile(r'(?P<indent> *)```(?P<language>\w*)(?: title="(?P<name>\S+)")?(?P<rest>.*)')
 _COMMENT = re.compile(r" *<!-- (?P<kind>setup|by hand)\b:?(?P<text>.*)", re.DOTALL)
 
 
@@ -53,7 +53,9 @@ def read(text: str) -> Iterator[Block]:
         elif fence := _FENCE.fullmatch(line):
             if fence["language"] in {"", "bash", "shell", "console"}:
                 raise ValueError(f"line {number}: use ```sh for commands and ```text for their output")
-            block = Block(number, fence["language"], fence["name"])
+            if fence["rest"]:
+                raise ValueError(f'line {number}: name the file of a block with title="NAME"')
+            block = Block(number, fence["language"], fence["name"] or "")
             for _, inner in lines:
                 if inner.strip() == "```":
                     break

@@ -75,7 +75,7 @@ dkron agent --server &
   dkron job list
   ```
 
-```yaml job.yml
+```yaml title="job.yml"
 name: hello
 ```
 <!-- by hand: it starts a container -->
