@@ -8,6 +8,9 @@ receiver in this process instead, whose processor time is not counted. Every fir
 With --sweep, the number of jobs grows until the runs pile up. With --saturate, there should be more jobs than the
 cluster can run, and no records are checked. An outside etcd has as many members as there are servers, and keeps the
 history, too.
+
+The two stores do different work: with the servers' own store, etcd uses TLS and every server writes the whole
+history to SQLite. The external etcd has no TLS, and keeps only a short history.
 """
 
 from __future__ import annotations

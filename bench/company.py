@@ -1,6 +1,10 @@
 """Two weeks in a company with 50 jobs: what runs, what goes wrong, and by when the person on call must know.
 
-Nothing here depends on the planner, so that every release meets the same failures. Times are in ns and UTC."""
+Nothing here depends on the planner, so that every release meets the same failures. Times are in ns and UTC.
+
+Nine real outages are planted among this noise: an hourly job fails once in every four hours, a check flaps twice for
+about an hour, a node with four frequent jobs reboots every night, and one attempt in 220 of the ordinary jobs fails.
+"""
 
 from __future__ import annotations
 

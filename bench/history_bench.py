@@ -1,7 +1,12 @@
 """Measures how many executions with their output each history records per second, compared with the same rows inserted
 by the database's bare driver on the same server, and how much of the disk they take. With --executions, also measures a
 large history: how fast it opens and records, and pages, text searches and people's own queries in it. With
---steady, measures instead the processor time of a run in an SQLite history that deletes as many runs as it records."""
+--steady, measures instead the processor time of a run in an SQLite history that deletes as many runs as it records.
+
+Executions are recorded 200 at a time. Unlike the bare driver, the history also looks up existing rows, so that
+nothing is stored twice. For text searches, each output has its own time and id, which is the worst case for the
+index.
+"""
 
 from __future__ import annotations
 

@@ -8,6 +8,9 @@ the raw figure: one message for each run that failed or was missed.
 
 Exits with 1 if a planted outage is not told in time, or if `advised` gets more than 40 messages or 5 at night.
 To measure another commit, start the program in a checkout of that one, with this checkout in PYTHONPATH.
+
+The result doesn't depend on the machine. The price of `advised` is that nobody is alerted to a job that never fails
+three times in a row.
 """
 
 from __future__ import annotations

@@ -1,5 +1,11 @@
 """Measures the guarded commits per second of each store, compared with the same commits through the store's bare client
-on the same server; then the delay of a watch, and reads."""
+on the same server; then the delay of a watch, and reads.
+
+python -m bench.store_bench
+
+Each store has one server. dkronpy can beat the bare client, because it sends waiting commits together. On DynamoDB,
+each commit also writes a log entry and the log's head.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,26 @@
-"""What all tests share: `--full`, the check for needed programs, and the check for files that a test leaves open."""
+"""What all tests share: `--full`, the check for needed programs, and the check for files that a test leaves open.
+
+Conventions:
+
+- The folders of `unit` and `integration` mirror those of the source.
+- Prove each behaviour once. If a test repeats it for each store, fault or theme, keep one case of each kind and mark
+  the others `full`. `sample` does that for parameters, and `seeds` for simulations.
+- Wait with `until` or `eventually` (`support/waiting.py`), never for a fixed time.
+- Check codes and values, because the wording of messages may change. `Mentions` checks the facts of a message.
+- Mark a test that needs a program with `needs`. `tests/setup/lib` explains the scripts that install programs. Those
+  of MySQL, MongoDB and conda-forge's Python need micromamba.
+- Warnings are errors, and a test that leaves a process or a file open fails.
+- Property tests get the same examples in every run, except with `--full`.
+- Agents and runners are forked (`support/forked.py`). To test how they really start, use `fork=False` or the mark
+  `own_interpreter`.
+- `support/faults/hanging.py` makes lookups and files hang, and `support/faults/impaired_runner.py` refuses system
+  calls.
+- The tests with a real systemd or real pods need root, and the latter also `tests/setup/kubernetes/install.sh`.
+  After a change to `deploy/helm`, run `.ci/manifests.py` with `helm` on PATH.
+- If you reword a server's advice to operators, update `cluster/failover/own_store/operating/advice.py`.
+
+`./test` writes the time of each test to `.cache/results/timings.tsv`.
+"""
 
 from __future__ import annotations
 

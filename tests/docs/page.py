@@ -1,4 +1,18 @@
-"""Runs the commands of a Markdown page as a reader would type them. CONTRIBUTING.md describes the conventions."""
+"""Runs the commands of a Markdown page as a reader would type them.
+
+A page runs from top to bottom in one shell, in a fresh checkout with `dkron` on PATH and an isolated network. It
+stops at the first command that fails. Pages write their files to the current folder or `~`, because /tmp is shared,
+and the folders `dkronpy` and `tests` are links to your checkout.
+
+- A block of `sh` or `python` is run. Afterwards, the test waits for the agents that the block started in the
+  background. Readers get no such help, so the page must show a wait itself. `test_safety.py` checks that.
+- A block with a title, such as `yaml title="job.yml"`, is saved under that name. Ask the reader to do the same.
+- Any other block, such as `text`, is output or an excerpt, and is not run.
+- `<!-- setup: COMMANDS -->` runs what readers have already done, such as starting a server. It can span lines.
+- `<!-- needs: etcd redis-server -->` skips the page if a program is missing. `tests/setup` provides the programs.
+- `<!-- as root -->` skips the page for other users. The page has its own mounts, so a setup can replace /etc.
+- `<!-- by hand: REASON -->` skips the next block, for example because it changes the machine.
+"""
 
 from __future__ import annotations
 

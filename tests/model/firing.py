@@ -2,7 +2,14 @@
 
 Any part may act at any time. A part that is slow, paused or cut off just does not act. A leader plans a change to one
 record, commits it and acts on it. A deposed leader continues until it notices. Time is not modelled; what takes time
-(`_lose`) describes what must have happened by then. A fire also stands for a trigger."""
+(`_lose`) describes what must have happened by then. A fire also stands for a trigger.
+
+The model omits retries and concurrency (they follow from a result, in the same commit), dependent jobs (they start
+from the run's record), sweeps, output, losses that turn out to be missed, and several executions of one fire.
+
+It relies on one time limit: a deposed leader grants start leases for at most 6 s, and they last 3 s. Together, that
+is less than the shortest `lost-after`.
+"""
 
 from __future__ import annotations
 

@@ -3,7 +3,12 @@
 Unlike the other models, this one has no copy of the rules: it asks the product's own, and only stands in for their
 drivers and for etcd. A rule is left out by hiding a fact from it, or by ignoring its answer. The good end is one
 cluster of all servers, which the agent obeys. To get there, the operator may only start servers, mend the network, and
-do what the messages advise."""
+do what the messages advise.
+
+The model omits learners, members whose records differ, and servers that give up their membership when they stop.
+Like a real agent, its agent distinguishes stores only by cluster and generation, so two recoveries of the same
+generation look alike to it.
+"""
 
 from __future__ import annotations
 

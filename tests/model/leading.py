@@ -1,7 +1,13 @@
 """A model of who leads, in seconds: renewals, the lease, claims, and elections by Raft.
 
 Only servers that are up and awake act. A server that is paused or cut off from the store sees nothing, but its clock
-continues."""
+continues.
+
+Here, to lead means to grant start leases. A real leader stops granting them 3 s after it requested its last
+confirmed renewal. If the store has merely not responded yet, the leader keeps its epoch for another 3 s, and
+continues if the renewal succeeds, which proves that nobody has claimed meanwhile. A slow store stretches these
+times, which the model omits.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The rules keep every promise within the bounds, and every rule is needed. `DKRONPY_FULL=1` searches larger bounds."""
+"""The rules keep every promise within the bounds, and every rule is needed. `DKRONPY_FULL=1` searches larger bounds.
+
+`MODELS` has the bounds. The larger ones take about seven minutes and 1 GB. `NEEDED` says which promise breaks
+without each rule. Every search also checks that each state can reach a good end without another fault.
+"""
 
 from __future__ import annotations
 

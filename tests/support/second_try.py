@@ -2,6 +2,9 @@
 
 A busy machine can make a wait run out of time, but it can't excuse a wrong value. So `--second-try FILE` writes the
 failed tests to the file only if there are few, and each of them failed with nothing but a `WaitTimeout`.
+
+Tests in `unit`, `simulation` and `model` get no second try. The last lines of the output name each test that needed
+one: find its cause.
 """
 
 from __future__ import annotations

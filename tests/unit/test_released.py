@@ -52,4 +52,4 @@ def test_old_modules_are_attributes_of_the_client_without_an_import():
 
 def test_each_release_in_the_changelog_is_recorded():
     versions = re.findall(r"^## (\d[\d.]+)$", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
-    assert sorted(versions) == [release.name for release in RELEASES], 'see "a release" in CONTRIBUTING.md'
+    assert sorted(versions) == [release.name for release in RELEASES], "see docs/develop/contributing.md"

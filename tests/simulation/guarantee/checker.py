@@ -1,4 +1,4 @@
-"""Checks "Who is told, and by when" of docs/guarantees.md against a log of runs, messages and what people did.
+"""Checks "Alerts" of docs/concepts/guarantees.md against a log of runs, messages and what people did.
 
 It imports nothing of dkronpy, and knows none of the leader's records. Times are in seconds."""
 

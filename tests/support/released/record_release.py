@@ -1,4 +1,7 @@
-"""Records what this checkout offers and stores in `tests/data/released/VERSION`. CONTRIBUTING.md says when to run it.
+"""Records what this checkout offers and stores in `tests/data/released/VERSION`.
+
+docs/develop/contributing.md says when to run it. It starts servers on loopback, and needs etcd. If the release stores a
+new kind of record, first make this script create one.
 
 offered.txt, metrics.txt   what it offers
 data.tar.gz, backup.file   the data directory of a single server, and its backup

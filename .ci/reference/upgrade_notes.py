@@ -1,0 +1,13 @@
+"""Copies the items that need action from the changelog. They can't have links, which would break in another folder."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+CHANGELOG = Path(__file__).resolve().parents[2] / "CHANGELOG.md"
+ACTIONS = re.compile(r"^(## [^\n]+)\n+### Before you upgrade\n(.*?)(?=^##|\Z)", re.DOTALL | re.MULTILINE)
+
+
+def render() -> str:
+    return "".join(f"{version}\n{items}" for version, items in ACTIONS.findall(CHANGELOG.read_text()))
