@@ -41,12 +41,12 @@ _RoleBody = Annotated[JsonObject, InBody(schema_ref("RoleFields"))]
 class RoleRoutes(ContextResource, tag="access"):
     @route("GET /v1/roles", Permission.SIGN_IN)
     async def roles(self, request: Request) -> list[RoleDocument]:
-        """The roles, the built-in ones first. Only administrators see more than the built-in roles and their own."""
+        """List the roles. Administrators see all of them, and other callers see the built-in roles and their own."""
         return [describe_role(role) for role in self._visible_roles(request).values()]
 
     @route("GET /v1/roles/{role}", Permission.SIGN_IN)
     async def role(self, request: Request, name: RecordName) -> RoleDocument:
-        """A role."""
+        """Get a role."""
         role = self._visible_roles(request).get(name)
         if role is None:
             raise _no_role(name)
@@ -63,7 +63,7 @@ class RoleRoutes(ContextResource, tag="access"):
 
     @route("PUT /v1/roles/{role}", Permission.ADMIN, errors=[409, 503, 507])
     async def put_role(self, request: Request, name: RecordName, data: _RoleBody) -> JsonResponse[RoleDocument]:
-        """Create or replace a role. It counts at once for everybody who has it.
+        """Create or replace a role. The change applies immediately to everybody who has the role.
 
         200: The role, as changed.
         201: The new role."""
@@ -75,7 +75,7 @@ class RoleRoutes(ContextResource, tag="access"):
 
     @route("DELETE /v1/roles/{role}", Permission.ADMIN, errors=[409, 503, 507])
     async def delete_role(self, request: Request, name: RecordName) -> RoleDocument:
-        """Delete a role that no token has. Returns the role as it was."""
+        """Delete a role. This fails while a token has the role. Returns the deleted role."""
         _reject_built_in(name)
         role = await self._catalog.roles.delete(name, by=author_of(request))
         if role is None:
@@ -191,15 +191,15 @@ class AccountRoutes(ContextResource, tag="access"):
 
     @route("GET /v1/tokens", Permission.ADMIN)
     async def tokens(self, request: Request) -> list[TokenSchema]:
-        """The tokens that administrators have made, by name. The tokens of the token file are not among them."""
+        """List the API tokens, sorted by name. Tokens from the token file are not included."""
         stored = sorted(self._mirror.tokens.items())
         return [self._describe_token(name, token.value) for name, token in stored if not token.value.revoked]
 
     @route("POST /v1/tokens", Permission.ADMIN, status=201, errors=[409, 503, 507])
     async def create_token(self, request: Request, read_spec: DeferredBody[_TokenBody]) -> NewTokenSchema:
-        """Create a token. Only this response has its text.
+        """Create an API token. The token is shown only in this response.
 
-        A server that lets everybody in makes no tokens, because they would protect nothing.
+        Tokens begin with `dkron_`, and only their SHA-256 is stored. A server without authentication creates none.
 
         name: The name under which the token's changes are recorded.
         expires_at: Default: never.
@@ -216,7 +216,7 @@ class AccountRoutes(ContextResource, tag="access"):
 
     @route("DELETE /v1/tokens/{token}", Permission.ADMIN, errors=[503, 507])
     async def revoke_token(self, request: Request, name: RecordName) -> RevokedTokenSchema:
-        """Revoke a token. Its next request gets a 401 that says so, and its signed links end.
+        """Revoke a token. Requests with it get status 401 from now on, and its signed links stop working.
 
         token: The token's name.
         200: The token as it was, with the links that have ended."""
@@ -262,12 +262,12 @@ class AccountRoutes(ContextResource, tag="access"):
 
     @route("GET /v1/sessions", Permission.ADMIN)
     async def sessions(self, request: Request) -> list[SessionSchema]:
-        """The open sessions of users who have signed in at the identity provider, newest first."""
+        """List the active single sign-on sessions, newest first."""
         return [self._describe_session(id, session) for id, session in self._catalog.sessions.list_active().items()]
 
     @route("DELETE /v1/sessions/{session}", Permission.ADMIN, errors=[503, 507])
     async def end_session(self, request: Request, id: PathText) -> SessionSchema:
-        """End a session. Returns the session, as it was."""
+        """End a session. Returns the ended session."""
         session = await self._catalog.sessions.end(id, by=author_of(request))
         if session is None:
             raise HttpError(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
@@ -287,7 +287,7 @@ class AccountRoutes(ContextResource, tag="access"):
 
     @route("DELETE /v1/people/{person}", Permission.ADMIN, errors=[503, 507])
     async def end_person(self, request: Request, name: PathText) -> LeaverSchema:
-        """End the sessions and signed links of somebody who leaves, and revoke the token of their name.
+        """Offboard a user: end their sessions and signed links, and revoke the token with their name.
 
         person: The name under which the user's changes are recorded.
         200: What has ended, and what they may still have."""

@@ -106,7 +106,7 @@ class _AuditParameters(msgspec.Struct, kw_only=True):
     action: Annotated[str, choice([*map(str, audit.AuditAction)], schema_ref("Action"))]
     kind: Annotated[str, choice([*map(str, audit.ObjectKind)], schema_ref("ObjectKind"))]
     name: QueryText
-    """Only about objects with this name. Runs, links, pings and backfills have that of their job."""
+    """Only about objects with this name. Runs, links, pings and backfills have their job's name."""
     origin: Annotated[QueryText, Alias("from")]
     """Only from this address."""
     allowed: QueryBoolean
@@ -116,7 +116,7 @@ class _AuditParameters(msgspec.Struct, kw_only=True):
 class AuditLogRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/jobs/{job}/changes", Permission.VIEW, errors=[503], tag="jobs")
     async def changes(self, request: Request, name: JobName) -> list[ChangeSchema]:
-        """Who changed the job's definition, when and how, newest first. The changes of a deleted job remain available
+        """List the changes to a job's definition, newest first. The changes of a deleted job remain available
         until its history is deleted."""
         edits = self._visibility_of(request).redact_edits(await self._catalog.jobs.list_edits(name))
         if not edits:
@@ -127,7 +127,7 @@ class AuditLogRoutes(ContextResource, tag="cluster"):
     async def activity(
         self, request: Request, query: _AuditParameters
     ) -> Annotated[JsonResponse[list[AuditEventSchema]], NEXT_CURSOR]:
-        """Who did or tried what, when and from where, newest first.
+        """List the events of the audit log, newest first.
 
         `retention-activity` says how long events are kept. Runs that the schedule or a parent starts are left out.
         Callers whose roles cover only some jobs get the events about these jobs."""

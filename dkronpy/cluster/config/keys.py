@@ -112,22 +112,22 @@ def did_you_mean(wrong: str, allowed: Iterable[str], prefix: str = "") -> str:
 
 _IGNORED_BY_REASON = {
     "metrics are always served at /metrics": ["otel-endpoint", "enable-prometheus"],
-    "the election of the leader needs no tuning": [
+    "leader election needs no tuning": [
         *("raft-multiplier", "raft-duration", "fast", "bootstrap", "node-id", "reconcileinterval"),
     ],
-    "gossip has fixed time limits": [
+    "gossip has fixed timeouts": [
         *("serf-reconnect-timeout", "reconnect-interval", "reconnect-timeout", "tombstone-timeout"),
         *("snapshot-path", "keyring-file", "rejoin-after-leave", "disable-name-resolution", "interface"),
     ],
     "to use TLS, write https:// in backend-machine or set backend-ca-file, backend-cert-file and backend-key-file": [
         *("backend-tls", "etcd-config-file-path"),
     ],
-    "see Security in docs/configuration.md": [
+    "TLS and access control have other settings: see docs/concepts/security.md": [
         *("username", "password", "cert-file", "key-file", "trusted-ca-file", "client-cert-auth"),
         *("client-crl-file", "auto-tls", "disable-http-tls", "acl"),
     ],
-    "a second cluster stands by with standby-of: see docs/standby.md": ["federation-mode"],
-    "the leader repeats an order until the node answers": [
+    "use standby-of for a standby cluster: see docs/guides/standby.md": ["federation-mode"],
+    "the leader retries a dispatch until the node responds": [
         *("agent-run-max-retries", "agent-run-retry-initial-interval", "agent-run-retry-max-interval"),
     ],
     "every server has the dashboard": ["ui"],

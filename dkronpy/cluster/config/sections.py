@@ -38,13 +38,13 @@ class NotificationSettings(SettingsModel):
         SettingInfo(
             SettingGroup.NOTIFICATIONS,
             "DURATION",
-            "how long to wait after a failure for others, so that one message can report them together",
+            "how long to wait after a failure, so that further failures are grouped into the same notification",
         ),
     ] = MINUTE
     public_url: Annotated[
         str,
         values.web_address,
-        _notification_info("URL", "where users reach the dashboard, without its /ui/; notifications link to it"),
+        _notification_info("URL", "the URL at which users reach the cluster, without /ui/, for links and sign-in"),
     ] = ""
     heartbeat_url: Annotated[
         str,
@@ -52,8 +52,8 @@ class NotificationSettings(SettingsModel):
         SettingInfo(
             SettingGroup.NOTIFICATIONS,
             "URL",
-            "a monitor's URL that the leader calls each minute while the cluster schedules; set it on every server, in "
-            "the environment or a file",
+            "a URL that the leader requests every minute while scheduling works (a dead man's switch). Set it on every "
+            "server, and avoid passing it as a flag",
         ),
     ] = field(default="", repr=False)
 
@@ -61,73 +61,74 @@ class NotificationSettings(SettingsModel):
         str,
         _notification_info(
             "HOST",
-            "the mail server for Dkron's reports: every run of a job with owner_email is mailed, unless the job "
-            "names its channels. Notifications don't need it",
+            "the SMTP server for Dkron-style reports, which go to a job's owner_email after every run unless the job "
+            "names channels. Notification channels don't need it",
         ),
     ] = ""
     mail_port: Annotated[
         int,
         values.integer(0, 65535),
         Parser(_port_or_default),
-        _notification_info("PORT", "the port of the mail server; 0 means 25"),
+        _notification_info("PORT", "the port of mail-host; 0 means 25"),
     ] = SMTP_PORT
-    mail_username: Annotated[str, _notification_info("NAME", "the user of the mail server, if it needs one")] = ""
+    mail_username: Annotated[str, _notification_info("NAME", "the user name for mail-host")] = ""
     mail_password: Annotated[
         str,
-        _notification_info(
-            "PASSWORD", "that user's password; set it in the environment or a file, not in a flag", kind=ValueKind.EXACT
-        ),
+        _notification_info("PASSWORD", "the password for mail-host. Avoid passing it as a flag", kind=ValueKind.EXACT),
     ] = field(default="", repr=False)
-    mail_from: Annotated[str, _notification_info("ADDRESS", "the sender of this server's mail", "dkron@HOST")] = ""
+    mail_from: Annotated[str, _notification_info("ADDRESS", "the sender address of emails", "dkron@HOST")] = ""
     mail_helo: Annotated[
         str,
         values.helo,
         _notification_info(
-            "NAME", "the name with which this server greets mail servers", "its full name, or else its address"
+            "NAME", "the host name to send in the SMTP greeting (EHLO)", "the full host name, or else the IP address"
         ),
     ] = ""
     mail_subject_prefix: Annotated[
-        str, _notification_info("TEXT", "how the subject of a report by mail begins", kind=ValueKind.EXACT)
+        str, _notification_info("TEXT", "the subject prefix of email reports", kind=ValueKind.EXACT)
     ] = "[Dkron]"
     mail_payload: Annotated[
         str,
         values.template,
-        _notification_info("TEMPLATE", "the text of a report by mail", "the output", kind=ValueKind.TEXT),
+        _notification_info("TEMPLATE", "the body template of email reports", "the output", kind=ValueKind.TEXT),
     ] = ""
 
     webhook_endpoint: Annotated[
         str,
         values.secret_url,
-        _notification_info("URL", "where to POST a report after each execution", legacy_name="webhook-url"),
+        _notification_info("URL", "the URL to POST a report to after each execution", legacy_name="webhook-url"),
     ] = field(default="", repr=False)
     webhook_payload: Annotated[
         str,
         values.template,
-        _notification_info("TEMPLATE", "the body of that request; without one, nothing is sent", kind=ValueKind.TEXT),
+        _notification_info("TEMPLATE", "the body template, which webhook-endpoint requires", kind=ValueKind.TEXT),
     ] = field(default="", repr=False)
     webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
         values.headers,
         _notification_info(
-            "NAME:VALUE", "a header of that request; repeatable", legacy_name="webhook-header", kind=ValueKind.HEADERS
+            "NAME:VALUE",
+            "a header for webhook-endpoint; repeatable",
+            legacy_name="webhook-header",
+            kind=ValueKind.HEADERS,
         ),
     ] = field(default=(), repr=False)
     pre_webhook_endpoint: Annotated[
         str,
         values.secret_url,
-        _notification_info("URL", "where to POST a report when an execution starts", legacy_name="pre-webhook-url"),
+        _notification_info("URL", "the URL to POST to when an execution starts", legacy_name="pre-webhook-url"),
     ] = field(default="", repr=False)
     pre_webhook_payload: Annotated[
         str,
         values.template,
-        _notification_info("TEMPLATE", "the body of that request; without one, nothing is sent", kind=ValueKind.TEXT),
+        _notification_info("TEMPLATE", "the body template, which pre-webhook-endpoint requires", kind=ValueKind.TEXT),
     ] = field(default="", repr=False)
     pre_webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
         values.headers,
         _notification_info(
             "NAME:VALUE",
-            "a header of that request; repeatable",
+            "a header for pre-webhook-endpoint; repeatable",
             legacy_name="pre-webhook-header",
             kind=ValueKind.HEADERS,
         ),
@@ -135,7 +136,7 @@ class NotificationSettings(SettingsModel):
     cronitor_endpoint: Annotated[
         str,
         values.secret_url,
-        _notification_info("URL", "tell Cronitor at this address when an execution starts and ends"),
+        _notification_info("URL", "the Cronitor URL to notify when an execution starts and ends"),
     ] = field(default="", repr=False)
 
 
@@ -151,62 +152,61 @@ class SignInSettings(SettingsModel):
     oidc_issuer: Annotated[
         str,
         values.issuer,
-        _sign_in_info("URL", "let users sign in at this OpenID Connect provider, and require it for HTTP requests"),
+        _sign_in_info("URL", "the OpenID Connect provider for single sign-on. Requests then need a session or token"),
     ] = ""
-    oidc_name: Annotated[str, _sign_in_info("NAME", "what the dashboard calls the provider", "the issuer's host")] = ""
-    oidc_client_id: Annotated[str, _sign_in_info("ID", "the name of this cluster at the provider")] = ""
+    oidc_name: Annotated[str, _sign_in_info("NAME", "the provider's name in the dashboard", "the issuer's host")] = ""
+    oidc_client_id: Annotated[str, _sign_in_info("ID", "the client ID registered at the provider")] = ""
     oidc_client_secret: Annotated[
         str,
         _sign_in_info(
             "SECRET",
-            "the cluster's secret there, if it has one; set it in the environment or a file, not in a flag",
+            "the client secret, if the provider issued one. Avoid passing it as a flag",
             kind=ValueKind.EXACT,
         ),
     ] = field(default="", repr=False)
     oidc_client_secret_file: Annotated[
-        OptionalPath, _sign_in_info("FILE", "a file with that secret, read for each sign-in")
+        OptionalPath, _sign_in_info("FILE", "a file with the client secret, read for each sign-in")
     ] = None
     oidc_scopes: Annotated[
         tuple[str, ...],
-        _sign_in_info("SCOPE", "a scope to ask for; repeatable; some providers need groups", "openid,profile,email"),
+        _sign_in_info("SCOPE", "a scope to request; repeatable. Some providers need groups", "openid,profile,email"),
     ] = ("openid", "profile", "email")
-    oidc_groups_claim: Annotated[str, _sign_in_info("CLAIM", "where the provider says in which groups somebody is")] = (
-        "groups"
-    )
+    oidc_groups_claim: Annotated[str, _sign_in_info("CLAIM", "the claim that lists a user's groups")] = "groups"
     oidc_name_claim: Annotated[
         str,
         _sign_in_info(
             "CLAIM",
-            "the name under which changes are recorded; users must not be able to choose it freely",
+            "the claim that holds a user's name. Users must not be able to choose its value",
             "preferred_username, or else email",
         ),
     ] = ""
     oidc_ca_file: Annotated[
-        OptionalPath, _sign_in_info("FILE", "the CA to trust for TLS to the provider; none means the system's CAs")
+        OptionalPath,
+        _sign_in_info("FILE", "the CA that signed the provider's certificate, if the system doesn't trust it"),
     ] = None
 
     auth_proxy_header: Annotated[
         str,
         values.header_name,
-        _sign_in_info("NAME", "the header in which a proxy that signs users in names them, such as Remote-User"),
+        _sign_in_info("NAME", "the header in which an authenticating proxy sends the user name, such as Remote-User"),
     ] = ""
     auth_proxy_groups_header: Annotated[
-        str, values.header_name, _sign_in_info("NAME", "the header in which it names their groups, separated by commas")
+        str, values.header_name, _sign_in_info("NAME", "the header with the user's groups, separated by commas")
     ] = ""
     auth_proxy_from: Annotated[
         tuple[IPv4Network | IPv6Network, ...],
         values.networks,
-        _sign_in_info("ADDR", "an address or network of that proxy; repeatable; these headers count from nowhere else"),
+        _sign_in_info("ADDR", "an address or network from which the proxy's headers are trusted; repeatable"),
     ] = ()
 
     sign_in_admins: Annotated[
         tuple[str, ...],
-        _sign_in_info("GROUP", "a group whose members have the role admin, or user:NAME for one user; repeatable"),
+        _sign_in_info("GROUP", "a group whose members are administrators, or user:NAME for one user; repeatable"),
     ] = ()
     session_lifetime: Annotated[
         DurationNs,
         values.duration(MINUTE),
-        _sign_in_info("DURATION", "how long a sign-in by OpenID Connect lasts"),
+        _sign_in_info("DURATION", "how long a single sign-on session lasts"),
     ] = 12 * HOUR
 
     @property

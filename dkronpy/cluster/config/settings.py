@@ -100,101 +100,112 @@ class Settings(SignInSettings, NotificationSettings):
     InvalidSettingsError, which `load` turns into SettingsError."""
 
     server: Annotated[
-        Switch, _node_info("", "run as a server: serve the HTTP API and take part in electing the leader")
+        Switch, _node_info("", "run as a server, which serves the HTTP API and can become the leader")
     ] = False
     node_name: Annotated[
         str,
         values.name,
         ComputedDefault(_default_node_name),
-        _node_info("NAME", "the node's name, unique in the cluster", "the host name"),
+        _node_info("NAME", "the node's name, which must be unique in the cluster", "the host name"),
     ]
     tags: Annotated[
         dict[str, str],
         values.tags,
         _node_info(
             "NAME=VALUE",
-            "a tag by which jobs can pick this node; repeatable; replaces all tags of the file",
+            "a tag by which jobs select this node; repeatable. Flags or DKRON_TAG replace the file's tags",
             "none",
             reloadable=True,
             flag="tag",
         ),
     ] = field(default_factory=dict[str, str])
-    region: Annotated[str, values.name, _node_info("NAME", "the node's region, also its tag region")] = "global"
-    datacenter: Annotated[str, values.name, _node_info("NAME", "the node's data centre, also its tag dc")] = "dc1"
+    region: Annotated[str, values.name, _node_info("NAME", "the value of the node's region tag")] = "global"
+    datacenter: Annotated[str, values.name, _node_info("NAME", "the value of the node's dc tag")] = "dc1"
 
     http_addr: Annotated[
-        HostPort, values.address(HTTP_PORT), _network_info("ADDR", "where a server's HTTP API listens")
+        HostPort, values.address(HTTP_PORT), _network_info("ADDR", "the listen address of the API and dashboard")
     ] = _LOCAL_HTTP
     bind_addr: Annotated[
         HostPort,
         values.address(GOSSIP_PORT),
-        _network_info("ADDR", "where gossip listens; RPC listens on the same host"),
+        _network_info("ADDR", "the listen address for gossip between nodes. RPC uses the same host"),
     ] = _LOCAL_GOSSIP
     advertise_addr: Annotated[
         HostPort,
         DependentParser(_parse_advertise),
         ComputedDefault(_default_advertise),
-        _network_info("ADDR", "where other nodes reach this node's gossip", "bind-addr, or this machine's address"),
+        _network_info("ADDR", "the gossip address that other nodes use", "bind-addr, or this machine's address"),
     ]
-    rpc_port: Annotated[int, values.integer(0, 65535), _network_info("PORT", "where RPC listens")] = RPC_PORT
+    rpc_port: Annotated[
+        int, values.integer(0, 65535), _network_info("PORT", "the listen port for RPC between nodes")
+    ] = RPC_PORT
     advertise_rpc_port: Annotated[
         int,
         values.integer(0, 65535),
         DependentParser(lambda port, data: port or data.get("rpc_port", 0)),
         ComputedDefault(lambda data: data["rpc_port"]),
-        _network_info("PORT", "where other nodes reach this node's RPC; 0 means rpc-port", "rpc-port"),
+        _network_info("PORT", "the RPC port that other nodes connect to; 0 means rpc-port", "rpc-port"),
     ]
     etcd_port: Annotated[
         int,
         values.integer(1, 65535),
         ComputedDefault(_default_etcd_port),
-        _network_info("PORT", "where a server's own etcd listens for those of the others", "rpc-port + 1000"),
+        _network_info("PORT", "the port on which servers replicate the embedded store", "rpc-port + 1000"),
     ]
 
     http_token_file: Annotated[
         OptionalPath,
         _security_info(
             "FILE",
-            "require a token from this file for HTTP requests; one per line: read|write TOKEN [NAME]",
+            "require API tokens. Each line of the file has a scope (read or write), a token and an optional name",
             reloadable=True,
         ),
     ] = None
     http_cert_file: Annotated[
-        OptionalPath, _security_info("FILE", "this server's certificate, for TLS on the HTTP API")
+        OptionalPath, _security_info("FILE", "the PEM certificate for HTTPS, followed by any intermediate certificates")
     ] = None
-    http_key_file: Annotated[OptionalPath, _security_info("FILE", "the private key of that certificate")] = None
+    http_key_file: Annotated[OptionalPath, _security_info("FILE", "the private key for http-cert-file")] = None
     http_client_ca_file: Annotated[
-        OptionalPath, _security_info("FILE", "only answer callers with a certificate that this CA has signed")
+        OptionalPath, _security_info("FILE", "require a client certificate from this CA for every HTTP request")
     ] = None
     allow_unauthenticated: Annotated[
-        Switch, _security_info("", "accept HTTP requests without tokens from other machines")
+        Switch,
+        _security_info(
+            "", "let the API listen on the network without authentication, so that anybody can run commands"
+        ),
     ] = False
     cors_origin: Annotated[
         tuple[str, ...],
         values.origins,
-        _security_info("ORIGIN", "a web site whose pages may use the HTTP API; repeatable; * allows every site"),
+        _security_info("ORIGIN", "a website whose pages may call the API (CORS), or * for all; repeatable"),
     ] = ()
     trusted_proxies: Annotated[
         tuple[IPv4Network | IPv6Network, ...],
         values.networks,
         _security_info(
             "ADDR",
-            "an address or network of a proxy whose X-Forwarded-For names the sender of a request; repeatable",
+            "the address or network of a reverse proxy whose X-Forwarded-For header is trusted; repeatable",
             reloadable=True,
         ),
     ] = ()
     encrypt: Annotated[
         bytes | None,
         values.gossip_key,
-        _security_info("KEY", "the cluster's key, from dkron keygen; encrypts gossip and authenticates nodes"),
+        _security_info(
+            "KEY",
+            "the cluster key, which authenticates nodes and encrypts traffic and secrets. Create it with dkron keygen "
+            "(base64 of 16, 24 or 32 bytes)",
+        ),
     ] = field(default=None, repr=False)
-    allow_unencrypted: Annotated[Switch, _security_info("", "accept other nodes without a key")] = False
+    allow_unencrypted: Annotated[
+        Switch, _security_info("", "let gossip and RPC listen on the network without a key, so that anybody can join")
+    ] = False
     allow_su: Annotated[
         tuple[str, ...] | None,
         values.allow_list(values.check_user),
         _security_info(
             "USER",
-            "the users as which jobs may run on this node; repeatable; * fits any text; none: only the agent's user",
+            "a user that jobs may run as on this node, such as team-*; repeatable. none allows only the agent's user",
             "any",
             reloadable=True,
             kind=ValueKind.LIST,
@@ -205,7 +216,7 @@ class Settings(SignInSettings, NotificationSettings):
         values.allow_list(values.check_executor),
         _security_info(
             "NAME",
-            "the executors that this node runs, such as shell; repeatable; none: it runs no jobs",
+            "an executor that jobs may use on this node; repeatable. With none, the node runs no jobs",
             "all",
             reloadable=True,
             kind=ValueKind.LIST,
@@ -216,7 +227,7 @@ class Settings(SignInSettings, NotificationSettings):
         values.allow_list(parse_allowed_command),
         _security_info(
             "COMMAND",
-            "a command that this node runs, as in docs/security.md; repeatable; none: no command",
+            "a command that jobs may run on this node, or none; repeatable. See docs/reference/access-control.md",
             "any",
             reloadable=True,
             kind=ValueKind.LINES,
@@ -225,32 +236,30 @@ class Settings(SignInSettings, NotificationSettings):
     rpc_cert_file: Annotated[OptionalPath, _security_info("FILE", "this node's certificate, for TLS between nodes")] = (
         None
     )
-    rpc_key_file: Annotated[OptionalPath, _security_info("FILE", "the private key of that certificate")] = None
+    rpc_key_file: Annotated[OptionalPath, _security_info("FILE", "the private key for rpc-cert-file")] = None
     rpc_ca_file: Annotated[OptionalPath, _security_info("FILE", "the CA that signed all nodes' certificates")] = None
     rpc_tls_optional: Annotated[
         Switch,
-        _security_info(
-            "", "allow connections without TLS to nodes that have no certificate yet; only while you turn TLS on"
-        ),
+        _security_info("", "allow plain connections with nodes that have no certificate, while you turn TLS on or off"),
     ] = False
 
     join: Annotated[
         tuple[HostPort, ...],
         values.peers(GOSSIP_PORT),
-        _cluster_info("ADDR", "a node to join at start, tried once; repeatable", kind=ValueKind.PEERS),
+        _cluster_info("ADDR", "a node to join at startup, tried once; repeatable", kind=ValueKind.PEERS),
     ] = ()
     retry_join: Annotated[
         tuple[HostPort | ProviderLookup, ...],
         values.peers(GOSSIP_PORT, providers=True),
         _cluster_info(
             "ADDR",
-            "a node to join, retried until it answers, or provider=NAME with options as in docs/clustering.md; "
-            "repeatable",
+            "a node to join, retried until it responds; repeatable. For cloud discovery with provider=NAME, see "
+            "docs/reference/network.md",
             kind=ValueKind.PEERS,
         ),
     ] = ()
     retry_interval: Annotated[
-        DurationNs, values.duration(1), _cluster_info("DURATION", "how long to wait between attempts of retry-join")
+        DurationNs, values.duration(1), _cluster_info("DURATION", "the longest wait between retry-join attempts")
     ] = 30 * SECOND
     retry_max: Annotated[
         int,
@@ -260,47 +269,55 @@ class Settings(SignInSettings, NotificationSettings):
     bootstrap_expect: Annotated[
         int,
         values.integer(0, 1000),
-        _cluster_info("NUMBER", "how many servers must be present before they elect the first leader"),
+        _cluster_info("NUMBER", "how many servers a new cluster waits for before it elects its first leader"),
     ] = 0
     profile: Annotated[
-        NetworkProfile, values.choice(NetworkProfile), _cluster_info("NAME", "the timing of gossip: lan, wan or local")
+        NetworkProfile,
+        values.choice(NetworkProfile),
+        _cluster_info(
+            "NAME",
+            "the timing of gossip: lan, wan or local. wan also raises the embedded etcd's election timeout from 0.5s "
+            "to 2.5s",
+        ),
     ] = NetworkProfile.LAN
     lost_after: Annotated[
         DurationNs,
         values.duration(MIN_LOST_AFTER_NS),
-        _cluster_info("DURATION", "how long a node may be out of contact before its runs count as lost; at least 10s"),
+        _cluster_info("DURATION", "how long a node may be unreachable before its runs count as lost; at least 10s"),
     ] = 2 * MINUTE
     standby_of: Annotated[
         tuple[str, ...],
         values.web_addresses,
-        _cluster_info("URL", "a server of the other cluster of a pair, of which one stands by; repeatable"),
+        _cluster_info("URL", "the API URL of a server in the other cluster of an active/standby pair; repeatable"),
     ] = ()
     standby_token: Annotated[
-        str, _cluster_info("TOKEN", "an admin's token of that cluster; set it in the environment or a file")
+        str, _cluster_info("TOKEN", "an admin token for the standby-of cluster. Avoid passing it as a flag")
     ] = field(default="", repr=False)
     standby_after: Annotated[
         DurationNs,
         values.duration(0),
         _cluster_info(
             "DURATION",
-            "how long that cluster may be silent before this one takes over; at least 10s",
-            "only on command",
+            "fail over to this cluster when the active one has been unreachable for this long; at least 10s",
+            "manual failover",
         ),
     ] = 0
 
-    data_dir: Annotated[Path, values.path, _storage_info("DIR", "where the node keeps its files")] = Path("dkron.data")
+    data_dir: Annotated[
+        Path, values.path, _storage_info("DIR", "where the node keeps its files. A directory belongs to one node-name")
+    ] = Path("dkron.data")
     take_over: Annotated[
         keys.TakeOver,
         values.choice(keys.TakeOver),
         _storage_info(
             "WHEN",
-            "when a new cluster takes over the jobs that Dkron has left in data-dir: once the majority of its servers "
-            "is replaced, alone (at once), or never",
+            "when a new cluster imports the jobs that Dkron left in data-dir: majority (once most of Dkron's servers "
+            "are replaced), alone (immediately) or never",
         ),
     ] = keys.TakeOver.MAJORITY
     job_dir: Annotated[
         OptionalPath,
-        _storage_info("DIR", "keep the cluster's jobs in sync with this configuration directory of dsari; for servers"),
+        _storage_info("DIR", "keep the cluster's jobs in sync with this dsari configuration directory (servers only)"),
     ] = None
     job_dir_remove: Annotated[
         keys.JobDirRemove,
@@ -317,7 +334,7 @@ class Settings(SignInSettings, NotificationSettings):
         ComputedDefault(lambda data: data["data_dir"] / "trigger"),
         _storage_info(
             "DIR",
-            "where a server looks for trigger files, DIR/JOB/trigger.json or .yaml; servers may share it",
+            "where a server looks for trigger files (JOB/trigger.json or .yaml). Servers may share it",
             "DATA-DIR/trigger",
         ),
     ]
@@ -326,52 +343,59 @@ class Settings(SignInSettings, NotificationSettings):
         values.choice(Backend, keys.BACKEND_ALIASES),
         _storage_info(
             "NAME",
-            "the store of jobs and runs in flight: embedded (or boltdb), which the servers keep themselves; or etcd "
-            "(etcdv3), consul, zookeeper (zk), redis or dynamodb",
+            "the store for jobs and active runs: embedded (kept by the servers themselves), etcd, consul, zookeeper, "
+            "redis or dynamodb",
         ),
     ] = Backend.EMBEDDED
-    etcd: Annotated[str, _storage_info("PROGRAM", "the etcd that several servers run for their embedded store")] = (
-        "etcd"
-    )
+    etcd: Annotated[str, _storage_info("PROGRAM", "the etcd binary that replicates the embedded store")] = "etcd"
     etcd_quota: Annotated[
-        int, values.size(MIN_ETCD_QUOTA_BYTES), _storage_info("SIZE", "how large that etcd's file may grow", "4GB")
+        int, values.size(MIN_ETCD_QUOTA_BYTES), _storage_info("SIZE", "the embedded etcd's size limit", "4GB")
     ] = 4 << 30
     backend_machine: Annotated[
         tuple[str, ...],
-        _storage_info("ADDR", "an address of the store, in the form that docs/stores shows; repeatable"),
+        _storage_info("ADDR", "an address of the external store; repeatable. See docs/reference/stores.md"),
     ] = ()
-    backend_username: Annotated[str, _storage_info("NAME", "the user of the store, if it has users")] = ""
+    backend_username: Annotated[str, _storage_info("NAME", "the user name for the external store")] = ""
     backend_password: Annotated[
         str,
         _storage_info(
             "PASSWORD",
-            "that user's password, or a token; set it in the environment or a file, not in a flag",
+            "the password or token for the external store. Avoid passing it as a flag",
             kind=ValueKind.EXACT,
         ),
     ] = field(default="", repr=False)
     backend_sentinel_username: Annotated[
-        str, _storage_info("NAME", "the user of Redis' Sentinels, if it is not the default user")
+        str, _storage_info("NAME", "the user name for Redis Sentinel, if it is not the default user")
     ] = ""
     backend_sentinel_password: Annotated[
         str,
         _storage_info(
-            "PASSWORD", "the password of Redis' Sentinels, if it is not backend-password", kind=ValueKind.EXACT
+            "PASSWORD", "the Redis Sentinel password, if it differs from backend-password", kind=ValueKind.EXACT
         ),
     ] = field(default="", repr=False)
     backend_ca_file: Annotated[
-        OptionalPath, _storage_info("FILE", "the CA to trust for TLS to the store; none means the system's CAs")
+        OptionalPath,
+        _storage_info("FILE", "the CA that signed the store's certificate, if the system doesn't trust it"),
     ] = None
-    backend_cert_file: Annotated[OptionalPath, _storage_info("FILE", "this node's certificate for the store")] = None
-    backend_key_file: Annotated[OptionalPath, _storage_info("FILE", "the private key of that certificate")] = None
-    keyspace: Annotated[str, values.keyspace, _storage_info("PREFIX", "the prefix of all keys in the store")] = "dkron"
+    backend_cert_file: Annotated[
+        OptionalPath, _storage_info("FILE", "the client certificate for the store. Renewing it needs no restart")
+    ] = None
+    backend_key_file: Annotated[OptionalPath, _storage_info("FILE", "the private key for backend-cert-file")] = None
+    keyspace: Annotated[
+        str,
+        values.keyspace,
+        _storage_info(
+            "PREFIX", "the prefix of all keys in the store. Clusters that share a store need different prefixes"
+        ),
+    ] = "dkron"
     history: Annotated[
         str,
         values.history,
         ComputedDefault(_default_history),
         _storage_info(
             "URL",
-            "where finished executions are kept: sqlite:PATH, postgresql://…, mysql://… or mongodb://… (see "
-            "docs/history.md), or store, the default of shared stores",
+            "the database for finished executions: sqlite:PATH, postgresql://…, mysql://…, mongodb://…, or store (the "
+            "default with an external store). See docs/reference/history.md",
             "sqlite:DATA-DIR/history.db",
         ),
     ] = field(repr=False)
@@ -379,53 +403,60 @@ class Settings(SignInSettings, NotificationSettings):
         str,
         _storage_info(
             "PASSWORD",
-            "the password for the database of the history, if its URL has none; set it in the environment or a file, "
-            "not in a flag",
+            "the password for the history database, if its URL has none. Avoid passing it as a flag. PostgreSQL falls "
+            "back to PGPASSWORD and ~/.pgpass",
             kind=ValueKind.EXACT,
         ),
     ] = field(default="", repr=False)
     history_password_file: Annotated[
-        OptionalPath, _storage_info("FILE", "a file with that password, read again for each new connection")
+        OptionalPath, _storage_info("FILE", "a file with the history database's password, read for each new connection")
     ] = None
     retention_count: Annotated[
         int,
         values.retention_limit(values.parse_count, values.UNLIMITED_RUNS),
-        _storage_info("NUMBER", "how many executions of each job the history keeps, or none"),
+        _storage_info(
+            "NUMBER", "how many executions to keep per job, plus as many skipped or missed fires; none means no limit"
+        ),
     ] = 1000
     retention_age: Annotated[
         DurationNs | None,
         values.retention_age,
-        _storage_info("DURATION", "how long the history keeps executions, or none"),
+        _storage_info("DURATION", "how long to keep executions after they end; none means no limit"),
     ] = None
     retention_size: Annotated[
         int | None,
         values.retention_limit(parse_size),
-        _storage_info("SIZE", "how much output of each job the history keeps, such as 500MB, or none"),
+        _storage_info(
+            "SIZE", "how much output to keep per job, such as 500MB; none means no limit. The newest run is always kept"
+        ),
     ] = None
     retention_failed_count: Annotated[
         int | None,
         values.retention_limit(values.parse_count),
-        _storage_info("NUMBER", "how many failed executions the history keeps, if not retention-count"),
+        _storage_info(
+            "NUMBER",
+            "how many failed, timed-out, killed or lost executions to keep per job, if different from retention-count",
+        ),
     ] = None
     retention_failed_age: Annotated[
         DurationNs | None,
         values.retention_age,
-        _storage_info("DURATION", "how long the history keeps failed executions, if not retention-age"),
+        _storage_info("DURATION", "how long to keep failed executions, if different from retention-age"),
     ] = None
     retention_output: Annotated[
         int,
         values.retention_limit(parse_size, UNLIMITED_AGE_OR_SIZE),
-        _storage_info("SIZE", "how much of each output the history keeps, from its end, or none", "250KB"),
+        _storage_info("SIZE", "how much of the end of each execution's output to keep; none means no limit", "250KB"),
     ] = 256_000
     retention_activity: Annotated[
         DurationNs | None,
         values.retention_age,
-        _storage_info("DURATION", "how long the history keeps the audit log, or none"),
+        _storage_info("DURATION", "how long to keep the audit log; none means no limit"),
     ] = 365 * DAY
     retention_ephemeral: Annotated[
         DurationNs,
         values.duration(),
-        _storage_info("DURATION", "how long the history of an ephemeral job stays after the job has deleted itself"),
+        _storage_info("DURATION", "how long to keep an ephemeral job's history after the job has deleted itself"),
     ] = DEFAULT_EPHEMERAL_RETENTION_NS
 
     log_level: Annotated[
@@ -438,15 +469,15 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = keys.LogLevel.INFO
     log_format: Annotated[
-        keys.LogFormat, values.choice(keys.LogFormat), _logging_info("FORMAT", "text, or json: one object per line")
+        keys.LogFormat, values.choice(keys.LogFormat), _logging_info("FORMAT", "the log format: text or json")
     ] = keys.LogFormat.TEXT
     activity_log: Annotated[
         str,
         values.activity_log,
         _logging_info(
             "FILE",
-            "append each audit event that this server records to this file, as a line of JSON; or send it to syslog: "
-            "write syslog, or udp:// or tcp://HOST:PORT",
+            "where this server sends a copy of its audit events, as JSON lines: a file, syslog (the local daemon), or "
+            "a syslog server at udp://HOST:PORT or tcp://HOST:PORT",
         ),
     ] = ""
 
@@ -455,39 +486,39 @@ class Settings(SignInSettings, NotificationSettings):
         values.optional_address(METRICS_PORT),
         _metrics_info(
             "ADDR",
-            "also serve a server's /metrics here, without a token or TLS, and without those of single jobs; "
-            "the default port is 8947",
+            "an extra address on which a server serves /metrics without a token or TLS. Per-job metrics are left out, "
+            "and the default port is 8947",
         ),
     ] = None
     metrics_addr_jobs: Annotated[
-        Switch, _metrics_info("", "show the metrics of single jobs at metrics-addr, and so their names")
+        Switch, _metrics_info("", "include per-job metrics at metrics-addr, which reveals the job names")
     ] = False
     metrics_quantiles: Annotated[
         tuple[float, ...],
         values.quantiles,
         _metrics_info(
             "NUMBER",
-            "the quantiles of each job's durations and latencies, from 0 to 1; repeatable",
+            "a quantile from 0 to 1 to report for each job's duration and latency; repeatable",
             "0.01,0.1,0.5,0.9,0.99",
         ),
     ] = (0.01, 0.1, 0.5, 0.9, 0.99)
     metrics_max_jobs: Annotated[
         int | None,
         values.retention_limit(values.parse_count),
-        _metrics_info("NUMBER", "how many jobs have series of their own, or none for no limit"),
+        _metrics_info("NUMBER", "how many jobs get their own time series; none means no limit"),
     ] = None
     metrics_dsari_names: Annotated[
-        Switch, _metrics_info("", "also serve the jobs' metrics under the names of dsari's exporter")
+        Switch, _metrics_info("", "also serve job metrics under the names that dsari's exporter uses")
     ] = False
     statsd_addr: Annotated[
         HostPort | None,
         values.optional_peer(STATSD_PORT),
-        _metrics_info("ADDR", "send metrics to this statsd, by UDP; the default port is 8125"),
+        _metrics_info("ADDR", "send metrics to this StatsD server over UDP. The default port is 8125"),
     ] = None
     dog_statsd_addr: Annotated[
         HostPort | None,
         values.optional_peer(STATSD_PORT),
-        _metrics_info("ADDR", "send metrics with tags to this DogStatsD"),
+        _metrics_info("ADDR", "send tagged metrics to this DogStatsD server"),
     ] = None
     dog_statsd_tags: Annotated[
         tuple[str, ...],

@@ -111,7 +111,7 @@ class SignInRoutes(ContextResource, tag="access"):
 
     @route("GET /v1/sign-in", Permission.NOTHING)
     async def sign_in_offer(self, request: Request) -> JsonResponse[SignInSchema]:
-        """How users can sign in to the dashboard. Needs no token."""
+        """List the ways to sign in to the dashboard. Needs no token."""
         settings = self._settings()
         provider = None
         if settings.oidc_issuer:
@@ -121,7 +121,7 @@ class SignInRoutes(ContextResource, tag="access"):
 
     @_redirecting_route(f"GET {START_PATH}", Permission.NOTHING, errors=[404])
     async def start_sign_in(self, request: Request, page: QueryText) -> _Redirect:
-        """Send a browser to the identity provider. Needs no token.
+        """Redirect a browser to the identity provider. Needs no token.
 
         302: To the provider."""
         settings = self._settings()
@@ -139,7 +139,7 @@ class SignInRoutes(ContextResource, tag="access"):
 
     @_redirecting_route(f"GET {CALLBACK_PATH}", Permission.NOTHING, errors=[404, 503, 507])
     async def finish_sign_in(self, request: Request, code: QueryText, state: QueryText) -> _Redirect:
-        """Begin a session for a browser that comes back from the identity provider. Needs no token.
+        """Start a session for a browser that returns from the identity provider. Needs no token.
 
         302: To the dashboard."""
         settings = self._settings()
@@ -192,9 +192,9 @@ class SignInRoutes(ContextResource, tag="access"):
 
     @route("POST /v1/sign-out", Permission.SIGN_IN, errors=[409, 503, 507])
     async def sign_out(self, request: Request) -> JsonResponse[SignedOutSchema]:
-        """End the session of the browser that sends this.
+        """Sign out, ending the caller's browser session.
 
-        200: Where the browser also ends its session at the identity provider; null if that has no such page."""
+        200: The identity provider's logout URL, or null if it has none."""
         settings = self._settings()
         base = users.base_url(request, settings)
         session = await self._catalog.sessions.end(caller(request).session, by=author_of(request))

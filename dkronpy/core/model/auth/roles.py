@@ -35,16 +35,19 @@ class Permission(StrEnum):
     SIGN_IN = "sign-in"
     """Any role."""
     VIEW = "view"
+    """See jobs and their runs."""
     OUTPUT = "output"
     """See the output of runs."""
     RUN = "run"
-    """Start runs and kill executions."""
+    """Start and kill runs, set their parameters, silence jobs and acknowledge failures."""
     EDIT = "edit"
+    """Create, change and delete jobs and secrets, and set any variable for a run."""
     VIEW_ALL = "view-all"
-    """See all jobs."""
+    """See all jobs, the metrics and the cluster-wide settings."""
     EDIT_ALL = "edit-all"
-    """Write what all jobs share, such as calendars."""
+    """Change calendars, channels and concurrency groups."""
     ADMIN = "admin"
+    """Manage the cluster, its roles and its tokens."""
 
 
 JOB_PERMISSIONS: Final = (Permission.VIEW, Permission.OUTPUT, Permission.RUN, Permission.EDIT)
@@ -88,27 +91,28 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
     level: Annotated[RoleLevel, CHOICE]
     description: Text = ""
     jobs: Patterns = ()
-    """Names of jobs, such as `team-a-*`. Secrets, channels and concurrency groups with these names belong to the
-    role's team, too."""
+    """Patterns for job names, such as `team-a-*`. Secrets, channels and concurrency groups with matching names also
+    belong to the role's team."""
     owners: Patterns = ()
+    """Patterns for the jobs' `owner`."""
     metadata: TextMap = {}
     """Patterns for values in the jobs' metadata."""
     output: bool | None = None
     """Whether the role shows the output of runs. By default, all levels but `viewer` do."""
     executors: Patterns = ()
-    """The executors that the jobs of an editor may use; none means any."""
+    """The executors that an editor's jobs may use. By default, all are allowed."""
     users: Patterns = ()
-    """The users as which the jobs of an editor may run; none means any. `USER:GROUP` also allows another group than the
-    user's own."""
+    """The Unix users that an editor's jobs may run as, with `su`. By default, all are allowed, including root.
+    `USER:GROUP` also allows that group."""
     tags: TextMap = {}
-    """Tags that the jobs of an editor must have, so that they only run on certain nodes. A role for some jobs
-    only shows these nodes, and the servers."""
+    """Tags that an editor's jobs must have, so that they only run on certain nodes. Unless the role covers all jobs,
+    it shows only those nodes and the servers."""
     channels: Patterns = ()
-    """The channels that its jobs may notify; none means those of its team, and those that belong to no team."""
+    """The channels that the jobs may notify. The default is the team's own channels and the shared ones."""
     concurrency_groups: Patterns = ()
-    """The concurrency groups that its jobs may name; none means the same as for `channels`."""
+    """The concurrency groups that the jobs may use. The default is the team's own groups and the shared ones."""
     groups: Patterns = ()
-    """Groups of the identity provider whose members have this role. `user:NAME` is one user, `*` everybody."""
+    """The single sign-on groups whose members get this role. `user:NAME` matches one user, and `*` all users."""
     since: Annotated[TimeNs, READ_ONLY] = 0
     by: Annotated[str, READ_ONLY] = ""
 

@@ -49,6 +49,9 @@ def test_a_block_of_settings_loads(tmp_path: Path, place: str) -> None:
         path.write_text(text)
         path.chmod(0o600)
     given = {"DKRON_ENCRYPT": KEY, "DKRON_HTTP_TOKEN_FILE": str(tokens), "DKRON_ADVERTISE_ADDR": "10.0.0.1"}
+    page = ROOT / place.partition(":")[0].removesuffix(" with examples")
+    if "backend-username" in yaml.safe_load(SETTINGS[place]) and "DKRON_BACKEND_PASSWORD" in page.read_text():
+        given["DKRON_BACKEND_PASSWORD"] = "secret"  # The page tells its reader to set this variable.
     loaded = load([f"--config={file}", "--server"], given, search=[])
     assert loaded.warnings == ()
     assert loaded.source.keys() >= yaml.safe_load(SETTINGS[place]).keys()

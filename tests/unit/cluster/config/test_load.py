@@ -31,7 +31,7 @@ from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS, par
 from tests.support.mentions import Mentions
 
 KEY = base64.b64encode(bytes(range(16))).decode()
-DOCS = Path(__file__).parents[4] / "docs" / "configuration.md"
+DOCS = Path(__file__).parents[4] / "docs"
 
 
 def settings(*argv, environ=None, search=()):
@@ -732,22 +732,9 @@ def test_help_describes_every_flag():
 
 
 def test_documentation_has_every_key():
-    rows = dict(re.findall(r"^\| `--([a-z-]+)` \|(.*)\|$", DOCS.read_text(), re.MULTILINE))
-    expected = {}
-    for key in (*SETTING_KEYS.values(), CONFIG_FILE_KEY):
-        name = "–" if key is CONFIG_FILE_KEY else f"`{key.name}`"
-        reloadable = "yes" if key.info.reloadable else "no"
-        expected[key.flag] = (f"`{key.variable}`", name, key.default, key.info.description, reloadable)
-    found = {}
-    for flag, row in rows.items():
-        cells = [cell.strip() for cell in re.split(r"(?<!\\)\|", row)]
-        found[flag] = (cells[0], cells[1], cells[2].strip("`"), cells[3].replace("\\|", "|"), cells[4])
-    assert found == expected
-
-
-def test_documentation_names_every_ignored_key():
-    text = DOCS.read_text()
-    assert [name for name in IGNORED_SETTINGS if f"`{name}`" not in text] == []
+    """The tables are generated, but the page must ask for each group."""
+    text = (DOCS / "reference/settings.md").read_text()
+    assert [name for name in (*SETTING_KEYS, CONFIG_FILE_KEY.name, *IGNORED_SETTINGS) if f"`{name}`" not in text] == []
 
 
 DKRON_1 = """
@@ -826,7 +813,7 @@ def test_invalid_settings_of_reports_are_not_shown():
 
 
 def test_the_documented_reports(tmp_path):
-    text = (DOCS.parent / "reports.md").read_text()
+    text = (DOCS / "reference/processors.md").read_text()
     (example,) = re.findall(r"^```yaml\n(mail-host.*?)^```", text, re.MULTILINE | re.DOTALL)
     write(tmp_path, example)
     assert load([], {}, search=[tmp_path]).warnings == ()
