@@ -16,7 +16,7 @@ from dkronpy.core.values.document import writable_fields
 from dkronpy.core.values.environment import find_env_mistakes, format_environment
 from dkronpy.core.values.scalars import as_bool, as_int
 from dkronpy.core.values.units import SECOND, format_duration, parse_duration
-from dkronpy.features.dsari.config_files import OBJECT_SECTIONS, MergedConfig
+from dkronpy.features.dsari.config_files import MergedConfig
 from dkronpy.features.dsari.values import DsariConfigError, DsariProblem, read_environment, to_text
 
 _NAME_PATTERN: Final = re.compile(r"(?!\.\.?\Z)[- A-Za-z0-9_+.:@]{1,64}")
@@ -35,11 +35,30 @@ _IGNORED_KEYS: Final = {
 }
 """Keys without an effect, and what to use instead."""
 JOB_KEYS: Final = {
-    *("command", "command_append_run", "schedule", "schedule_timezone", "environment", "max_execution"),
-    *("max_execution_grace", "concurrency_groups", "concurrent_runs", "job_group", "jenkins_environment"),
-    *("render_reports", "dkron"),
+    "command": "A list of arguments, or a string that is split into words. It runs without a shell.",
+    "command_append_run": "Sets the shell executor's `append_run`.",
+    "schedule": "Sets `schedule`, with `hash: dsari` so that `H` keeps its times. The default is `@manually`.",
+    "schedule_timezone": "Sets `timezone`.",
+    "environment": "Variables that override the top-level ones. `MAILTO` also gets failure and recovery alerts.",
+    "max_execution": "The timeout, in seconds or as a duration such as `1h30m`. It ends all processes of the run.",
+    "max_execution_grace": "The time from SIGTERM to SIGKILL. The default is 60 seconds.",
+    "concurrency_groups": "The job's concurrency groups. Waiting runs start in order, not at random.",
+    "concurrent_runs": "If true, sets `concurrency: allow` and `queue_limit: 1`. The default is `queue_newest`.",
+    "job_group": "Sets `metadata.job_group` and the variable `JOB_GROUP`.",
+    "jenkins_environment": "Sets the shell executor's `jenkins_env`.",
+    "render_reports": "If false, `dkron report` omits the job.",
+    "dkron": "Any other job fields, such as `tags` or `retries`.",
 }
-TOP_LEVEL_KEYS: Final = {"config_d", "shutdown_kill_runs", *OBJECT_SECTIONS, *_IGNORED_KEYS}
+TOP_LEVEL_KEYS: Final = {
+    "jobs": "The jobs, by name.",
+    "job_groups": "Job templates, by name. Each template defines a job for every entry in its `job_names`.",
+    "concurrency_groups": "The limit of each group, as in `database: {max: 2}`. The default is 1.",
+    "environment": "Variables for all jobs.",
+    "dkron": "Job fields for all jobs.",
+    "config_d": "A directory to read instead of `config.d`.",
+    "shutdown_kill_runs": "If true, stopping an agent kills its runs.",
+    **{key: f"Has no effect: {instead}." for key, instead in _IGNORED_KEYS.items()},
+}
 _MIN_SIMILARITY: Final = 0.85
 """How similar an undefined concurrency group must be to a defined one to give a warning, from 0 to 1."""
 _KEY_CORRECTIONS: Final = {"env": "environment", "timezone": "schedule_timezone", "timeout": "max_execution"}
@@ -133,7 +152,7 @@ class _DsariConfigReader:
             section.warn_of_unknown_keys(JOB_KEYS)
             jobs[name] = _read_job(name, section, section.text("job_group"))
         for group, section in self._sections(top, "job_groups").items():
-            section.warn_of_unknown_keys(JOB_KEYS | {"job_names"})
+            section.warn_of_unknown_keys({*JOB_KEYS, "job_names"})
             for name in section.texts("job_names"):
                 if not _NAME_PATTERN.fullmatch(name):
                     section.reject("job_names", f"{name[:80]!r} is not a valid job name")

@@ -31,14 +31,15 @@ class ComparisonStatus(StrEnum):
     """Where a comparison stands, the worst first."""
 
     DIFFERS = "differs"
-    """The sides have differed within the time for which they must agree."""
+    """The schedulers differed recently, the old job has changed, or the job doesn't work in dkronpy."""
     UNWATCHED = "unwatched"
     """The old scheduler's records can't be read."""
     NO_COUNTERPART = "no_counterpart"
     """The job is a shadow (it starts no runs), but is not linked to a job in an old scheduler."""
     WAITING = "waiting"
-    """The sides have not agreed for long enough, or the job has not yet been due on both."""
+    """The schedulers have not agreed for long enough, or the job has yet to succeed after its cutover."""
     GREEN = "green"
+    """The schedulers have agreed for `--agreed-for` (seven days by default), and on at least one fire."""
 
 
 _STATUSES_WORST_FIRST: Final = list(ComparisonStatus)

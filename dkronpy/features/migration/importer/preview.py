@@ -62,7 +62,7 @@ def _check_executor(job: ImportedJob, executor: str, nodes: dict[str, Sequence[s
     if not executor or nodes.get(executor):
         return job
     if executor in nodes:
-        text = f"no node can run {executor} yet: see what it needs there in docs/executors.md"
+        text = f"no node can run {executor} yet: see what it needs there in docs/reference/executors.md"
         return job.with_change(ChangeKind.MISSING, text)
     fix = "install a package that has it on a node, or create the job with another executor"
     return replace(job, problem=f"executor: there is no {executor!r} here: {fix}")

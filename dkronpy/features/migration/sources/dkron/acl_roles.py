@@ -33,7 +33,7 @@ class _Ability(NamedTuple):
         return any(policy.allows(*request.format(jobs).split(" ", 1)) for request in self.requests)
 
 
-_ABILITIES: Final = (
+ABILITIES: Final = (
     _Ability(RoleLevel.VIEWER, "see jobs", ("read /v1/jobs/{}", "read /v1/jobs", "list /v1/jobs")),
     _Ability(RoleLevel.VIEWER, "see runs", ("read /v1/jobs/{}/executions",)),
     _Ability(RoleLevel.VIEWER, "see single runs", ("read /v1/jobs/{}/executions/*",), implied=True),
@@ -53,7 +53,7 @@ _ABILITIES: Final = (
     _Ability(RoleLevel.ADMIN, "pause", ("create /v1/pause",)),
     _Ability(RoleLevel.ADMIN, "unpause", ("create /v1/unpause",)),
 )
-_REQUIRED_PATHS: Final = ("/v1/members", "/v1/leader")
+REQUIRED_PATHS: Final = ("/v1/members", "/v1/leader")
 """The paths that every role can read, and that a policy must therefore allow."""
 _STATUS_PATHS: Final = ("/v1", "/v1/", "/v1/isleader", "/v1/pause")
 """Further paths that every role can read. A policy need not allow them."""
@@ -83,7 +83,7 @@ def convert_policy(policy: AclPolicy) -> PolicyRoles:
     if max(ranks.values()) == _NO_RANK:
         problem = "every role allows more than this policy: add read on a job and on its executions"
         return PolicyRoles(policy, changes=changes, problem=problem)
-    if hidden := [path for path in _REQUIRED_PATHS if not policy.allows("read", path)]:
+    if hidden := [path for path in REQUIRED_PATHS if not policy.allows("read", path)]:
         problem = f"every role shows the members and the leader: add read on {' and '.join(hidden)}"
         return PolicyRoles(policy, changes=changes, problem=problem)
     name = to_job_name(policy.name)
@@ -125,7 +125,7 @@ def _widest(patterns: Sequence[str]) -> list[str]:
 
 def _first_missing_ability(policy: AclPolicy, jobs: str) -> _Ability | None:
     """Return the lowest required action that the policy doesn't allow on the jobs with this pattern."""
-    return next((each for each in _ABILITIES if not each.implied and not each.is_allowed(policy, jobs)), None)
+    return next((each for each in ABILITIES if not each.implied and not each.is_allowed(policy, jobs)), None)
 
 
 def _rank(policy: AclPolicy, jobs: str) -> int:
@@ -138,7 +138,7 @@ def _rank(policy: AclPolicy, jobs: str) -> int:
 def _describe_lost_rights(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterator[str]:
     """Yield a message on what the policy allows but its roles don't, with the rule that would have to be added."""
     lost: dict[tuple[str, RoleLevel], list[str]] = {}
-    for ability in _ABILITIES:
+    for ability in ABILITIES:
         below = [jobs for jobs in ranks if ranks[jobs] < _LEVELS.index(ability.level)]
         for jobs in _widest([jobs for jobs in below if ability.is_allowed(policy, jobs)]):
             lost.setdefault((jobs, ability.level), []).append(ability.text)
@@ -152,9 +152,9 @@ def _describe_lost_rights(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterat
 
 
 def _describe_unused_rules(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterator[str]:
-    job_requests = {request.format(jobs) for ability in _ABILITIES for request in ability.requests for jobs in ranks}
+    job_requests = {request.format(jobs) for ability in ABILITIES for request in ability.requests for jobs in ranks}
     requests = [request.split(" ", 1) for request in job_requests]
-    requests += [["read", path] for path in (*_REQUIRED_PATHS, *_STATUS_PATHS)]
+    requests += [["read", path] for path in (*REQUIRED_PATHS, *_STATUS_PATHS)]
     for rule in policy.rules:
         if "{{" in rule.path:
             yield f"{rule.path} is left out: roles have no templates, so make one for each value"

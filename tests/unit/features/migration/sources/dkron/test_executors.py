@@ -44,7 +44,7 @@ def test_an_executor_that_a_node_has():
 def test_an_executor_that_no_node_can_run_yet():
     ((kind, text),) = taken("mqtt", Server(mqtt=[])).changes
     assert kind is ChangeKind.MISSING
-    assert text == Mentions("no node … mqtt … docs/executors.md")
+    assert text == Mentions("no node … mqtt … docs/reference/executors.md")
 
 
 @pytest.mark.parametrize("server", [Server(mqtt=["node1"]), Server()])
