@@ -3,7 +3,7 @@
 #   curl localhost:8080/v1/members
 #
 # If you ran this file with dkronpy 0.2.0 or older, your jobs are in the containers etcd-1 to etcd-3. First read
-# "If your cluster has an outside etcd" in docs/deployment.md.
+# docs/guides/move-from-external-etcd.md.
 #
 # The API is published on 127.0.0.1 only and needs no token, so everybody on this machine can use it. To require tokens, start
 # with DKRON_HTTP_TOKEN_FILE=/cluster/tokens. The first start has created two:
@@ -52,7 +52,7 @@ services:
       - -ec
       - |
         if ! command -v etcd >/dev/null; then
-            echo 'This image has no etcd: run docker compose build, and see "If your cluster has an outside etcd" in docs/deployment.md.' >&2
+            echo 'This image has no etcd: run docker compose build, and see docs/guides/move-from-external-etcd.md.' >&2
             exit 1
         fi
         check-volume /var/lib/dkron

@@ -10,11 +10,11 @@ from pathlib import Path
 DEPLOY = Path(__file__).resolve().parents[1] / "deploy"
 HEADER = "# Generated from deploy/helm by .ci/manifests.py.\n"
 SERVERS = """\
-# The servers keep the store themselves. If yours have used an outside etcd so far, first read "If your cluster has an
-# outside etcd" in docs/kubernetes.md.
+# The servers keep the store themselves. If yours have used an external etcd so far, first read
+# docs/guides/move-from-external-etcd.md.
 """
 JOBS = """\
-# Lets agents run Jobs (docs/executors.md). They run in a namespace of their own, because whoever may create pods in a
+# Lets agents run Jobs (docs/reference/executors.md). They get their own namespace, because whoever may create pods in a
 # namespace can also read its Secrets. Apply this file, and then set in agents.yaml:
 #   serviceAccountName: dkron-agent
 #   automountServiceAccountToken: true
@@ -25,7 +25,7 @@ metadata:
 ---
 """
 CRONJOBS = """\
-# Lets agents watch and switch the CronJobs of a namespace while these move to dkronpy (docs/shadow.md). Apply it in
+# Lets agents watch and switch the CronJobs of a namespace during a move (docs/guides/from-kubernetes.md). Apply it in
 # each such namespace, and delete it afterwards: whoever may patch a CronJob can run any pod there.
 #   kubectl apply --namespace NAME -f cronjobs.yaml
 # The agents need the service account from jobs.yaml.

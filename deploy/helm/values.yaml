@@ -1,4 +1,4 @@
-# docs/kubernetes.md has examples.
+# docs/guides/kubernetes.md has examples.
 
 image:
   # Required: where you have pushed the image of deploy/docker/Dockerfile.
@@ -13,9 +13,9 @@ imagePullSecrets: []
 existingSecret: ""
 
 store:
-  # embedded, which the servers keep themselves, or one that you run: etcd, consul, zookeeper, redis or dynamodb.
+  # embedded, which the servers keep themselves, or an external store: etcd, consul, zookeeper, redis or dynamodb.
   backend: embedded
-  # The addresses of a store that you run, such as etcd:2379.
+  # The addresses of an external store, such as etcd:2379.
   machines: []
 
 tls:
@@ -32,7 +32,7 @@ service:
 metrics:
   # Serve metrics on port 8947 without a token, and annotate the pods for Prometheus.
   enabled: true
-  # Include those of single jobs, which shows their names to every pod.
+  # Include per-job metrics, which show the job names to every pod.
   jobs: false
 
 # What agents may do in Kubernetes. The namespaces must exist.
@@ -43,15 +43,15 @@ rbac:
   cronJobNamespaces: []
 
 servers:
-  # Three survive the loss of one.
+  # Three servers tolerate one failure.
   replicas: 3
   # For etcd's file (up to 4 GB), 12 snapshots and the whole history. Kubernetes rejects later changes of both values.
   persistence:
     size: 10Gi
     storageClass: ""
-  # An account of your own, for example with a cloud's role.
+  # Your own service account, for example with a cloud's role.
   serviceAccountName: ""
-  # The settings of docs/configuration.md, and other variables. A value can also be {secretKeyRef: {name: NAME, key: KEY}}.
+  # Settings and other variables. A value can also be {secretKeyRef: {name: NAME, key: KEY}}.
   env:
     DKRON_LOG_FORMAT: json
     DKRON_RETRY_INTERVAL: 5s
@@ -63,10 +63,10 @@ servers:
   volumes: []
   volumeMounts: []
 
-# One on each machine. Without them, the servers run all jobs.
+# One agent runs on each machine. Without agents, the servers run all jobs.
 agents:
   enabled: true
-  # An account of your own. Without it, the chart creates one if `rbac` names a namespace.
+  # Your own service account. Without it, the chart creates one if `rbac` names a namespace.
   serviceAccountName: ""
   env:
     DKRON_LOG_FORMAT: json

@@ -1,5 +1,5 @@
 # Generated from deploy/helm by .ci/manifests.py.
-# Lets agents watch and switch the CronJobs of a namespace while these move to dkronpy (docs/shadow.md). Apply it in
+# Lets agents watch and switch the CronJobs of a namespace during a move (docs/guides/from-kubernetes.md). Apply it in
 # each such namespace, and delete it afterwards: whoever may patch a CronJob can run any pod there.
 #   kubectl apply --namespace NAME -f cronjobs.yaml
 # The agents need the service account from jobs.yaml.

@@ -1,5 +1,5 @@
 # Generated from deploy/helm by .ci/manifests.py.
-# Lets agents run Jobs (docs/executors.md). They run in a namespace of their own, because whoever may create pods in a
+# Lets agents run Jobs (docs/reference/executors.md). They get their own namespace, because whoever may create pods in a
 # namespace can also read its Secrets. Apply this file, and then set in agents.yaml:
 #   serviceAccountName: dkron-agent
 #   automountServiceAccountToken: true

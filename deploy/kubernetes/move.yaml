@@ -1,5 +1,5 @@
-# Copies a cluster from an outside etcd to the volume of the first server, while no server runs (docs/kubernetes.md). It only
-# reads the etcd. Set the image and the etcd's address first.
+# Copies a cluster from an external etcd to the volume of the first server, while no server runs. It only reads the etcd.
+# Set the image and the etcd's address first. See docs/guides/move-from-external-etcd.md.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,6 +1,6 @@
 # Generated from deploy/helm by .ci/manifests.py.
-# The servers keep the store themselves. If yours have used an outside etcd so far, first read "If your cluster has an
-# outside etcd" in docs/kubernetes.md.
+# The servers keep the store themselves. If yours have used an external etcd so far, first read
+# docs/guides/move-from-external-etcd.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -114,7 +114,7 @@ spec:
             - {name: DKRON_HTTP_TOKEN_FILE, value: /etc/dkron-tokens/tokens}
             # Annotations can't carry a token, so every pod may read the metrics on this port. No Service leads to it.
             - {name: DKRON_METRICS_ADDR, value: "0.0.0.0:8947"}
-            # The alerts about single jobs need "true", which shows their names. See "Prometheus" in docs/kubernetes.md.
+            # The alerts about single jobs need "true", which shows their names. See docs/guides/kubernetes.md.
             - {name: DKRON_METRICS_ADDR_JOBS, value: "false"}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}

@@ -49,7 +49,7 @@ def test_the_plain_manifests_are_current() -> None:
 def test_the_chart_has_the_version_and_the_stores_of_the_code() -> None:
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert chart["version"] == chart["appVersion"] == __version__
-    assert f"dkronpy:{__version__}" in (ROOT / "docs/kubernetes.md").read_text()
+    assert f"dkronpy:{__version__}" in (ROOT / "docs/guides/kubernetes.md").read_text()
     store = yaml.safe_load((CHART / "values.schema.json").read_text())["properties"]["store"]
     assert set(store["properties"]["backend"]["enum"]) == {backend.value for backend in Backend}
 

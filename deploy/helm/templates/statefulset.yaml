@@ -87,7 +87,7 @@ spec:
             {{- if .Values.metrics.enabled }}
             # Annotations can't carry a token, so every pod may read the metrics on this port. No Service leads to it.
             - {name: DKRON_METRICS_ADDR, value: "0.0.0.0:8947"}
-            # The alerts about single jobs need "true", which shows their names. See "Prometheus" in docs/kubernetes.md.
+            # The alerts about single jobs need "true", which shows their names. See docs/guides/kubernetes.md.
             - {name: DKRON_METRICS_ADDR_JOBS, value: {{ quote .Values.metrics.jobs }}}
             {{- end }}
             {{- include "dkron.env" $pod | nindent 12 }}

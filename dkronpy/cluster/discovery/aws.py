@@ -21,6 +21,8 @@ class _EcsTaskMetadata(msgspec.Struct):
 
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
+    """Find running EC2 instances or ECS tasks by a tag. The machine's region and AWS credentials are the defaults. This
+    needs the permission `ec2:DescribeInstances`, or `ecs:ListClusters`, `ecs:ListTasks` and `ecs:DescribeTasks`."""
     session = AioSession()
     is_ecs = lookup["service"] == "ecs"
     if lookup["access_key_id"] and lookup["secret_access_key"]:

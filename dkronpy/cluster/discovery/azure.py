@@ -42,6 +42,9 @@ class _AzureInterfacePage(msgspec.Struct, rename="camel"):
 
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
+    """Find network interfaces by `tag_name` and `tag_value`, or by `resource_group` and `vm_scale_set`. Credentials
+    default to `ARM_SUBSCRIPTION_ID`, `ARM_TENANT_ID`, `ARM_CLIENT_ID` and `ARM_CLIENT_SECRET` (or the same names with
+    `AZURE_`), and then to the managed identity."""
     subscription = lookup["subscription_id"] or _getenv("SUBSCRIPTION_ID")
     if not subscription:
         raise DiscoveryError("there is no subscription: add subscription_id, or set ARM_SUBSCRIPTION_ID")

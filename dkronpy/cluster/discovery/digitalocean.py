@@ -36,6 +36,7 @@ class _Droplets(msgspec.Struct):
 
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
+    """Find the private addresses of droplets."""
     endpoints: list[GossipEndpoint] = []
     url = f"{API_URL}/droplets"
     query = {"tag_name": lookup["tag_name"], "per_page": "200"}

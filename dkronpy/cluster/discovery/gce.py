@@ -53,6 +53,8 @@ class _GceInstances(msgspec.Struct, rename="camel"):
 
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
+    """Find Compute Engine instances by a network tag (`tag_value`), a label (`label_key` and `label_value`), or both.
+    This uses Google's default credentials and their project, and needs the permission `compute.instances.list`."""
     try:
         zones = re2.compile(f"^(?:{lookup['zone_pattern'] or '.*'})$")
     except re2.error as error:

@@ -50,6 +50,7 @@ class _CloudServers(msgspec.Struct):
 
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
+    """Find running servers in Hetzner Cloud. The token defaults to `HCLOUD_TOKEN`."""
     token = lookup["api_token"] or os.environ.get("HCLOUD_TOKEN")
     if not token:
         raise DiscoveryError("there is no token: add api_token, or set HCLOUD_TOKEN")

@@ -60,6 +60,9 @@ class _PodList(msgspec.Struct):
 
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
+    """Find ready pods, or running pods if none is ready. This uses `~/.kube/config` or else the pod's service account,
+    and needs permission to list pods. A pod can set its port in the annotation `dkron.hashicorp.com/auto-join-port` or
+    `consul.hashicorp.com/auto-join-port`."""
     namespace = lookup["namespace"]
     selectors = {"labelSelector": lookup["label_selector"], "fieldSelector": lookup["field_selector"]}
     try:

@@ -16,6 +16,8 @@ from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint, 
 
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
+    """Find a service such as `_dkron._tcp` on the local network. Servers with this provider also announce themselves,
+    so all nodes can use the same entry. Any machine on the network can respond, so set a cluster key."""
     service = _service_type(lookup)
     ip_version = IPVersion.V4Only
     if lookup.is_enabled("v6"):

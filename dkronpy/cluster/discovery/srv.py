@@ -10,6 +10,7 @@ from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint, 
 
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
+    """Find the hosts and ports in the DNS SRV records of `_SERVICE._PROTO.DOMAIN`."""
     question = f"_{lookup['service']}._{lookup['proto']}.{lookup['domain']}"
     try:
         records = await asyncresolver.resolve(question, "SRV", search=True)

@@ -104,8 +104,8 @@ def test_a_volume_that_had_an_outside_store_needs_a_restore(tmp_path: Path) -> N
     for _ in range(2):
         done = check_volume(tmp_path)
         assert done.returncode == 1
-        (heading,) = re.findall(r'see "(.*)" in docs/deployment.md', done.stderr)
-        assert f"# {heading}\n" in (ROOT / "docs" / "deployment.md").read_text()
+        (page,) = re.findall(r"see (docs/\S+\.md)", done.stderr)
+        assert "external etcd" in (ROOT / page).read_text()
     DataDirectory(tmp_path).store.touch()
     assert check_volume(tmp_path).returncode == 0
 

@@ -1,5 +1,5 @@
-"""Each row of the table in `docs/clustering.md`: something happens, a server says what the row quotes, the operator
-does what the row says, and the cluster is whole again with all its records."""
+"""Each row of the table in `docs/guides/recover.md`: something happens, a server says what the row quotes, the
+operator does what the row says, and the cluster is whole again with all its records."""
 
 from __future__ import annotations
 
@@ -174,7 +174,7 @@ ROWS = {
 
 
 def test_each_row_has_a_test():
-    table = (ROOT / "docs" / "clustering.md").read_text().partition("| what you see |")[2].partition("\n\n")[0]
+    table = (ROOT / "docs/guides/recover.md").read_text().partition("| What you see |")[2].partition("\n\n")[0]
     assert [line.split(" | ")[0].removeprefix("| ") for line in table.splitlines()[2:]] == [*ROWS]
 
 
