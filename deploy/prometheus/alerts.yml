@@ -41,13 +41,14 @@ groups:
           )
           or (dkron:check_status and on (job_name) dkron:job_broken_seconds unless on (job_name) dkron_check_status{job="dkron"})
 
-      # From the failure that people would be told of until the job works again. It also covers jobs that don't start, start
+      # From the failure that people would be notified of until the job works again. It also covers jobs that don't start, start
       # late or take too long. A check that has a bad result has its own alerts below.
       - alert: DkronJobFailed
         expr: max by (job_name, level) (dkron:job_broken_seconds) unless on (job_name) dkron:check_status > 0
         labels: {severity: '{{ if eq $labels.level "urgent" }}critical{{ else }}warning{{ end }}'}
         annotations:
           summary: The job {{ $labels.job_name }} has not worked for {{ $value | humanizeDuration }}
+          runbook: docs/guides/troubleshoot-jobs.md
           description: "To see why, run: dkron execution list --job {{ $labels.job_name }}"
 
       # One alert for all of its short outages.
@@ -56,6 +57,7 @@ groups:
         labels: {severity: '{{ if eq $labels.level "urgent" }}critical{{ else }}warning{{ end }}'}
         annotations:
           summary: The job {{ $labels.job_name }} has kept failing and recovering for {{ $value | humanizeDuration }}
+          runbook: docs/guides/troubleshoot-jobs.md
           description: "To see why, run: dkron execution list --job {{ $labels.job_name }}"
 
       # Begins with a loss that no retry has made up for, and lasts until the job works again.
@@ -71,6 +73,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The outcome of runs of {{ $labels.job_name }} is unknown
+          runbook: docs/guides/troubleshoot-jobs.md
           description: Their node vanished, or its runner was killed. They do not run again unless the job has retry.on any.
 
       - alert: DkronCheckCritical
@@ -78,6 +81,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The check {{ $labels.job_name }} is critical on {{ $labels.node }}
+          runbook: docs/guides/troubleshoot-jobs.md
           description: "To see what it says, run: dkron check {{ $labels.job_name }}"
 
       - alert: DkronCheckWarning
@@ -85,6 +89,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The check {{ $labels.job_name }} warns on {{ $labels.node }}
+          runbook: docs/guides/troubleshoot-jobs.md
           description: "To see what it says, run: dkron check {{ $labels.job_name }}"
 
       - alert: DkronCheckUnknown
@@ -92,6 +97,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The check {{ $labels.job_name }} has no usable result on {{ $labels.node }}
+          runbook: docs/guides/troubleshoot-jobs.md
           description: >-
             Its program is missing, ran too long or failed itself. To see why, run: dkron check {{ $labels.job_name }}
 
@@ -110,6 +116,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Fires that were due did not run: {{ $labels.reason }}"
+          runbook: docs/guides/troubleshoot-jobs.md
           description: >-
             dkron execution list --status skipped,missed lists them. no_target: no node with the job's tags was available in
             time. outside_window: it was too late to run them, after an outage. too_many_targets: more nodes have the tags
@@ -121,6 +128,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A run of {{ $labels.job_name }} takes three times as long as 99 of 100 earlier runs
+          runbook: docs/guides/troubleshoot-jobs.md
           description: "dkron execution tail {{ $labels.job_name }} shows what it does."
 
   - name: dkron
@@ -131,6 +139,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No dkron server leads
+          runbook: docs/guides/troubleshoot-cluster.md
           description: No run starts. Check that the servers are up and can reach the store.
 
       # Every issue that /health reports. Some also have a more specific alert.
@@ -140,6 +149,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The dkron server {{ $labels.instance }} is unhealthy
+          runbook: docs/guides/troubleshoot-cluster.md
           description: "Run dkron status against this server to see what is wrong."
 
       - alert: DkronServerDown
@@ -148,6 +158,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The dkron server {{ $labels.instance }} does not answer
+          runbook: docs/guides/troubleshoot-cluster.md
           description: The other servers carry on. Check its log and its machine.
 
       - alert: DkronFiresOverdue
@@ -156,6 +167,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Fires have been due for {{ $value | humanizeDuration }} without a decision
+          runbook: docs/guides/troubleshoot-cluster.md
           description: The leader can't write to its store, or lacks the processor time to keep up.
 
       - alert: DkronBehind
@@ -164,6 +176,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster is {{ $value | humanizeDuration }} behind, limited by its {{ $labels.part }}
+          runbook: docs/guides/troubleshoot-cluster.md
           description: More runs are due than it can start. Run dkron status to see what to do.
 
       # Does not include the time that runs wait for their turn, for example because their concurrency group is full.
@@ -173,6 +186,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: One run in a hundred starts {{ $value | humanizeDuration }} late or more
+          runbook: docs/guides/troubleshoot-cluster.md
           description: The nodes or the leader are short of CPU time, or the store is slow.
 
       - alert: DkronStoreSlow
@@ -181,6 +195,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The store takes {{ $value | humanizeDuration }} for a commit
+          runbook: docs/guides/troubleshoot-cluster.md
           description: If it gets slower, runs start late. Check its disk and the network to it.
 
       - alert: DkronEventLoopBusy
@@ -189,6 +204,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The server {{ $labels.instance }} is short of processor time
+          runbook: docs/guides/troubleshoot-cluster.md
           description: It responds slowly and may lose the lead. Move work off its machine, or give it more CPUs.
 
   # Only servers that run etcd themselves export these metrics.
@@ -200,6 +216,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster can't count on the server {{ $labels.node }}
+          runbook: docs/guides/recover.md
           description: dkron cluster status says what is wrong with it, and how many more servers may fail.
 
       - alert: DkronStoreNoMajority
@@ -207,7 +224,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The servers have no majority in the store
+          summary: The servers have lost quorum in the store
+          runbook: docs/guides/recover.md
           description: No run starts. dkron cluster status shows the servers that answer, and what to do.
 
       - alert: DkronStoreNearQuota
@@ -216,6 +234,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The store on {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its quota
+          runbook: docs/guides/troubleshoot-cluster.md
           description: At the quota, no run starts. Raise etcd-quota on all servers, and restart them one by one.
 
       - alert: DkronStoreMemberBehind
@@ -224,6 +243,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The store on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind the others
+          runbook: docs/reference/embedded-store.md
           description: Check its disk, and the network between the servers.
 
       # Each member takes a snapshot every hour.
@@ -233,6 +253,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has taken no snapshot of the store for {{ $value | humanizeDuration }}"
+          runbook: docs/reference/embedded-store.md
           description: Run dkron status against this server to see why.
 
   - name: dkron nodes
@@ -267,6 +288,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The node {{ $labels.node }} has vanished
+          runbook: docs/guides/troubleshoot-cluster.md
           description: >-
             It gets no runs, and those that were on it are lost unless it comes back in time. Check its machine and its
             network. If it is gone for good, the cluster forgets it after a day.
@@ -277,6 +299,7 @@ groups:
         labels: {severity: '{{ if match "^(fires|switch|server/.+)$" $labels.alarm }}critical{{ else }}warning{{ end }}'}
         annotations:
           summary: The cluster has raised the alarm {{ $labels.alarm }}
+          runbook: docs/reference/alarms.md
           description: dkron status says what is wrong, and what to do.
 
       - alert: DkronClockOff
@@ -285,6 +308,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clocks of {{ $labels.instance }} and another server are {{ $value | humanizeDuration }} apart
+          runbook: docs/guides/troubleshoot-cluster.md
           description: A server with a wrong clock does not lead. Set the clock that differs from the others, and run NTP.
 
       - alert: DkronNodeClockOff
@@ -293,6 +317,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clock of the node {{ $labels.node }} is off by {{ $value | humanizeDuration }}
+          runbook: docs/guides/troubleshoot-cluster.md
           description: Its runs still start on time, but see the wrong time. Set its clock, and run NTP.
 
       - alert: DkronPaused
@@ -300,6 +325,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: All scheduling has been paused for {{ $value | humanizeDuration }}
+          runbook: docs/guides/maintenance.md
           description: "No job runs on schedule. dkron status says who paused it and why; dkron unpause resumes it."
 
       - alert: DkronNodeDrained
@@ -307,6 +333,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The node {{ $labels.node }} has been drained for {{ $value | humanizeDuration }}
+          runbook: docs/guides/maintenance.md
           description: "It gets retries, but no new runs. dkron node undrain {{ $labels.node }} puts it back into service."
 
       - alert: DkronHistoryAway
@@ -314,6 +341,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The run history has not been writable for {{ $value | humanizeDuration }}
+          runbook: docs/guides/troubleshoot-cluster.md
           description: >-
             Jobs still run, and their results wait on the nodes' disks. Check that the history's database is up, has free
             space, and can be reached from the leader.
@@ -324,6 +352,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free"
+          runbook: docs/guides/troubleshoot-cluster.md
           description: When it is full, no job can be changed or started there. Free some space, or keep less history (retention-*).
 
       - alert: DkronCertificateExpires
@@ -331,6 +360,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The RPC certificate of {{ $labels.instance }} ({{ $labels.certificate }}) expires in {{ $value | humanizeDuration }}
+          runbook: docs/guides/tls.md
           description: After that, other nodes reject its connections. Renew the files; no restart is needed.
 
       - alert: DkronApiCertificateExpires
@@ -338,4 +368,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The API certificate of {{ $labels.instance }} ({{ $labels.certificate }}) expires in {{ $value | humanizeDuration }}
+          runbook: docs/guides/tls.md
           description: After that, users and programs can't reach its API over TLS. Renew the files; no restart is needed.

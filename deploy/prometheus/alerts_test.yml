@@ -17,6 +17,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: No dkron server leads
+              runbook: docs/guides/troubleshoot-cluster.md
               description: No run starts. Check that the servers are up and can reach the store.
 
   - name: the cluster is behind until it has caught up
@@ -36,6 +37,7 @@ tests:
           - exp_labels: {severity: warning, part: nodes}
             exp_annotations:
               summary: The cluster is 45s behind, limited by its nodes
+              runbook: docs/guides/troubleshoot-cluster.md
               description: More runs are due than it can start. Run dkron status to see what to do.
       - {eval_time: 3m, alertname: DkronBehind}
 
@@ -48,6 +50,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: No dkron server leads
+              runbook: docs/guides/troubleshoot-cluster.md
               description: No run starts. Check that the servers are up and can reach the store.
 
   - name: a job is broken until it works again, and a run that succeeds on retry is no failure
@@ -68,6 +71,7 @@ tests:
           - exp_labels: {severity: critical, job_name: payroll, level: urgent}
             exp_annotations:
               summary: The job payroll has not worked for 5m 0s
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job payroll"
       - {eval_time: 9m, alertname: DkronJobFailed}
       - eval_time: 2h
@@ -76,6 +80,7 @@ tests:
           - exp_labels: {severity: warning, job_name: backup, level: normal}
             exp_annotations:
               summary: The job backup has not worked for 1h 50m 0s
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job backup"
       - {eval_time: 121m, alertname: DkronJobFailed}
 
@@ -103,10 +108,12 @@ tests:
           - exp_labels: {severity: warning, job_name: backup, level: normal}
             exp_annotations:
               summary: The job backup has not worked for 9m 0s
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job backup"
           - exp_labels: {severity: warning, job_name: mended, level: normal}
             exp_annotations:
               summary: The job mended has not worked for 9m 0s
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job mended"
       - eval_time: 30m
         alertname: DkronJobFailed
@@ -114,6 +121,7 @@ tests:
           - exp_labels: {severity: warning, job_name: backup, level: normal}
             exp_annotations:
               summary: The job backup has not worked for 30m 0s
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job backup"
       - eval_time: 40m
         alertname: DkronJobFailed
@@ -121,6 +129,7 @@ tests:
           - exp_labels: {severity: warning, job_name: backup, level: normal}
             exp_annotations:
               summary: The job backup has not worked for 40m 0s
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job backup"
 
   - name: a silenced job has no alerts, also while nobody leads, until the silence ends
@@ -156,6 +165,7 @@ tests:
           - exp_labels: {severity: warning, job_name: backup, level: normal}
             exp_annotations:
               summary: The job backup has not worked for 30m 0s
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job backup"
 
   - name: a job flaps, and then stays broken
@@ -175,6 +185,7 @@ tests:
           - exp_labels: {severity: warning, job_name: sync, level: normal}
             exp_annotations:
               summary: The job sync has kept failing and recovering for 1h 10m 0s
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job sync"
       - {eval_time: 20m, alertname: DkronJobFlaps}
       - eval_time: 20m
@@ -183,6 +194,7 @@ tests:
           - exp_labels: {severity: warning, job_name: sync, level: normal}
             exp_annotations:
               summary: The job sync has not worked for 5m 0s
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job sync"
 
   - name: a lost run, one that succeeds on retry, and one that was lost before anybody looked
@@ -204,6 +216,7 @@ tests:
           - exp_labels: {severity: critical, job_name: old}
             exp_annotations:
               summary: The outcome of runs of old is unknown
+              runbook: docs/guides/troubleshoot-jobs.md
               description: Their node vanished, or its runner was killed. They do not run again unless the job has retry.on any.
       - eval_time: 80m
         alertname: DkronRunsLost
@@ -211,6 +224,7 @@ tests:
           - exp_labels: {severity: critical, job_name: old}
             exp_annotations:
               summary: The outcome of runs of old is unknown
+              runbook: docs/guides/troubleshoot-jobs.md
               description: Their node vanished, or its runner was killed. They do not run again unless the job has retry.on any.
       - {eval_time: 81m, alertname: DkronRunsLost}
 
@@ -233,6 +247,7 @@ tests:
           - exp_labels: {severity: warning, job_name: slow, run_id: 1-1-n1}
             exp_annotations:
               summary: A run of slow takes three times as long as 99 of 100 earlier runs
+              runbook: docs/guides/troubleshoot-jobs.md
               description: dkron execution tail slow shows what it does.
 
   - name: runs that wait for their concurrency group are late as designed, others are not
@@ -252,6 +267,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: One run in a hundred starts 4.97s late or more
+              runbook: docs/guides/troubleshoot-cluster.md
               description: The nodes or the leader are short of CPU time, or the store is slow.
 
   - name: fires that were skipped as designed, and one that no node could run
@@ -268,6 +284,7 @@ tests:
           - exp_labels: {severity: warning, reason: no_target}
             exp_annotations:
               summary: "Fires that were due did not run: no_target"
+              runbook: docs/guides/troubleshoot-jobs.md
               description: >-
                 dkron execution list --status skipped,missed lists them. no_target: no node with the job's tags was available in
                 time. outside_window: it was too late to run them, after an outage. too_many_targets: more nodes have the tags
@@ -301,6 +318,7 @@ tests:
           - exp_labels: {severity: warning, job_name: disk, node: n1}
             exp_annotations:
               summary: The check disk warns on n1
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see what it says, run: dkron check disk"
       - {eval_time: 12m, alertname: DkronCheckWarning}
       - eval_time: 12m
@@ -309,6 +327,7 @@ tests:
           - exp_labels: {severity: critical, job_name: disk, node: n1}
             exp_annotations:
               summary: The check disk is critical on n1
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see what it says, run: dkron check disk"
       - {eval_time: 17m, alertname: DkronCheckCritical}
       - eval_time: 30m
@@ -317,6 +336,7 @@ tests:
           - exp_labels: {severity: warning, job_name: raid, node: n1}
             exp_annotations:
               summary: The check raid has no usable result on n1
+              runbook: docs/guides/troubleshoot-jobs.md
               description: >-
                 Its program is missing, ran too long or failed itself. To see why, run: dkron check raid
 
@@ -333,6 +353,7 @@ tests:
           - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080"}
             exp_annotations:
               summary: The dkron server server-1:8080 is unhealthy
+              runbook: docs/guides/troubleshoot-cluster.md
               description: Run dkron status against this server to see what is wrong.
 
   - name: a node vanishes, others leave, are drained or are silenced, and nobody leads for a minute
@@ -362,6 +383,7 @@ tests:
           - exp_labels: {severity: warning, node: web-1}
             exp_annotations:
               summary: The node web-1 has vanished
+              runbook: docs/guides/troubleshoot-cluster.md
               description: >-
                 It gets no runs, and those that were on it are lost unless it comes back in time. Check its machine and its
                 network. If it is gone for good, the cluster forgets it after a day.
@@ -381,6 +403,7 @@ tests:
           - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080"}
             exp_annotations:
               summary: The clocks of server-1:8080 and another server are 1m 30s apart
+              runbook: docs/guides/troubleshoot-cluster.md
               description: A server with a wrong clock does not lead. Set the clock that differs from the others, and run NTP.
 
       - eval_time: 9m
@@ -389,6 +412,7 @@ tests:
           - exp_labels: {severity: warning, node: web-1}
             exp_annotations:
               summary: The clock of the node web-1 is off by 2m 0s
+              runbook: docs/guides/troubleshoot-cluster.md
               description: Its runs still start on time, but see the wrong time. Set its clock, and run NTP.
 
   - name: alarms
@@ -407,14 +431,17 @@ tests:
           - exp_labels: {severity: critical, alarm: fires}
             exp_annotations:
               summary: The cluster has raised the alarm fires
+              runbook: docs/reference/alarms.md
               description: dkron status says what is wrong, and what to do.
           - exp_labels: {severity: warning, alarm: disk/a1}
             exp_annotations:
               summary: The cluster has raised the alarm disk/a1
+              runbook: docs/reference/alarms.md
               description: dkron status says what is wrong, and what to do.
           - exp_labels: {severity: warning, alarm: channel/ops}
             exp_annotations:
               summary: The cluster has raised the alarm channel/ops
+              runbook: docs/reference/alarms.md
               description: dkron status says what is wrong, and what to do.
 
   - name: a pause and a drain that were forgotten
@@ -430,6 +457,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: All scheduling has been paused for 5h 0m 0s
+              runbook: docs/guides/maintenance.md
               description: No job runs on schedule. dkron status says who paused it and why; dkron unpause resumes it.
       - {eval_time: 0m, alertname: DkronNodeDrained}
       - eval_time: 1m
@@ -438,6 +466,7 @@ tests:
           - exp_labels: {severity: warning, node: web-1}
             exp_annotations:
               summary: The node web-1 has been drained for 1d 1h 0m 0s
+              runbook: docs/guides/maintenance.md
               description: It gets retries, but no new runs. dkron node undrain web-1 puts it back into service.
 
   - name: the history is unavailable for a short time, then for a long time
@@ -453,6 +482,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: The run history has not been writable for 3m 0s
+              runbook: docs/guides/troubleshoot-cluster.md
               description: >-
                 Jobs still run, and their results wait on the nodes' disks. Check that the history's database is up, has free
                 space, and can be reached from the leader.
@@ -472,6 +502,7 @@ tests:
           - exp_labels: {severity: warning, node: n3}
             exp_annotations:
               summary: The cluster can't count on the server n3
+              runbook: docs/guides/recover.md
               description: dkron cluster status says what is wrong with it, and how many more servers may fail.
       - {eval_time: 10m, alertname: DkronStoreNoMajority}
       - eval_time: 15m
@@ -479,7 +510,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: The servers have no majority in the store
+              summary: The servers have lost quorum in the store
+              runbook: docs/guides/recover.md
               description: No run starts. dkron cluster status shows the servers that answer, and what to do.
 
   - name: a member of the store fills up, falls behind, and takes no snapshot
@@ -499,6 +531,7 @@ tests:
           - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080"}
             exp_annotations:
               summary: The store on server-1:8080 takes 90% of its quota
+              runbook: docs/guides/troubleshoot-cluster.md
               description: At the quota, no run starts. Raise etcd-quota on all servers, and restart them one by one.
       - eval_time: 30m
         alertname: DkronStoreMemberBehind
@@ -506,6 +539,7 @@ tests:
           - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080"}
             exp_annotations:
               summary: The store on server-1:8080 is 1m 0s behind the others
+              runbook: docs/reference/embedded-store.md
               description: Check its disk, and the network between the servers.
       - eval_time: 30m
         alertname: DkronStoreSnapshotOld
@@ -513,6 +547,7 @@ tests:
           - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080"}
             exp_annotations:
               summary: server-1:8080 has taken no snapshot of the store for 3h 20m 0s
+              runbook: docs/reference/embedded-store.md
               description: Run dkron status against this server to see why.
 
   - name: a disk fills, and a certificate ends
@@ -532,6 +567,7 @@ tests:
           - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080"}
             exp_annotations:
               summary: 8% of the disk of server-1:8080 is free
+              runbook: docs/guides/troubleshoot-cluster.md
               description: When it is full, no job can be changed or started there. Free some space, or keep less history (retention-*).
       - {eval_time: 0m, alertname: DkronCertificateExpires}
       - eval_time: 10m
@@ -540,6 +576,7 @@ tests:
           - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080", certificate: node}
             exp_annotations:
               summary: The RPC certificate of server-1:8080 (node) expires in 13d 23h 51m 40s
+              runbook: docs/guides/tls.md
               description: After that, other nodes reject its connections. Renew the files; no restart is needed.
       - {eval_time: 0m, alertname: DkronApiCertificateExpires}
       - eval_time: 10m
@@ -548,4 +585,5 @@ tests:
           - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080", certificate: server}
             exp_annotations:
               summary: The API certificate of server-1:8080 (server) expires in 13d 23h 51m 40s
+              runbook: docs/guides/tls.md
               description: After that, users and programs can't reach its API over TLS. Renew the files; no restart is needed.

@@ -14,6 +14,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The job {{ $labels.job_name }} fails more often than not
+          runbook: docs/guides/troubleshoot-jobs.md
           description: "To see why, run: dkron execution list --job {{ $labels.job_name }}"
 
       # One alert for all jobs, including those that never run, for example because no node has their tags.
@@ -23,4 +24,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} jobs have not worked for an hour"
+          runbook: docs/guides/troubleshoot-jobs.md
           description: The dashboard lists them.

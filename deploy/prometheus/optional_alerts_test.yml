@@ -21,6 +21,7 @@ tests:
           - exp_labels: {severity: critical, job_name: bad}
             exp_annotations:
               summary: The job bad fails more often than not
+              runbook: docs/guides/troubleshoot-jobs.md
               description: "To see why, run: dkron execution list --job bad"
 
   - name: jobs that don't work
@@ -35,4 +36,5 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: 2 jobs have not worked for an hour
+              runbook: docs/guides/troubleshoot-jobs.md
               description: The dashboard lists them.

@@ -39,6 +39,8 @@ class NodeDiagnostics:
         return [
             NodeCheck(
                 name="certificates",
+                description="An RPC or API certificate expires within 14 days, or its new files are invalid.",
+                page="docs/guides/tls.md",
                 probe=lambda: [*self._certificates.faults(), *self._certificates.expiring()],
                 single_node_title="{node} has a problem with its certificates",
                 multi_node_title="Several nodes have a problem with their certificates",
@@ -46,6 +48,8 @@ class NodeDiagnostics:
             ),
             NodeCheck(
                 name="configuration",
+                description="The node's configuration was invalid at the last reload (SIGHUP).",
+                page="docs/reference/settings.md",
                 probe=lambda: self.invalid_settings,
                 single_node_title="The new configuration of {node} is invalid",
                 multi_node_title="The new configuration of several nodes is invalid",
@@ -54,6 +58,7 @@ class NodeDiagnostics:
             ),
             NodeCheck(
                 name="disk",
+                description="The data disk has under 5% and 5 GB free, or under 5% and 10,000 of its inodes.",
                 probe=lambda: self._disk.faults,
                 single_node_title="The disk of {node} is nearly full",
                 multi_node_title="The disks of several nodes are nearly full",
@@ -63,6 +68,7 @@ class NodeDiagnostics:
             ),
             NodeCheck(
                 name="host-zone",
+                description="The host's time zone has changed since the agent started.",
                 probe=lambda: self._zone.faults,
                 single_node_title="The time zone of {node} has changed",
                 multi_node_title="The time zone of several nodes has changed",
@@ -70,6 +76,7 @@ class NodeDiagnostics:
             ),
             NodeCheck(
                 name="runner",
+                description="The node can't start its runner, the process that starts jobs.",
                 probe=lambda: [] if node.fault is None else [node.fault],
                 single_node_title="The node {node} can't start jobs",
                 multi_node_title="Several nodes can't start jobs",
@@ -79,6 +86,7 @@ class NodeDiagnostics:
             ),
             NodeCheck(
                 name="runner-died",
+                description="The node's runner has died within the last 10 minutes.",
                 probe=lambda: node.deaths.faults() or node.deaths.warnings(),
                 single_node_title="The runner of {node} has died",
                 multi_node_title="The runners of several nodes have died",

@@ -1,4 +1,4 @@
-"""Asks Prometheus the queries of docs/nrpe.md and of the dashboard for Grafana. The test of the page runs it as its
+"""Asks Prometheus the queries of docs/guides/from-nrpe.md and of the Grafana dashboard. The test runs it as the
 reader would, after the page's commands: the page has its own network."""
 
 from __future__ import annotations
@@ -41,7 +41,8 @@ def panels() -> Iterator[tuple[str, str]]:
 
 def main() -> None:
     checks = set(re.findall(r"command\[(\w+)\]", Path("nrpe.cfg").read_text()))
-    table = re.findall(r"^\| `(.+?)` \| ([^|]+) \| (.+) \|$", Path("docs/nrpe.md").read_text(), re.MULTILINE)
+    page = Path("docs/guides/from-nrpe.md").read_text()
+    table = re.findall(r"^\| `(.+?)` \| ([^|]+) \| (.+) \|$", page, re.MULTILINE)
     assert len(table) == 6
     for query, value, meaning in table:
         bounds = [float(number) for number in re.findall(r"\d+", value)]

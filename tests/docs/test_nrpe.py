@@ -1,4 +1,4 @@
-"""Prometheus and the dashboard for Grafana show what docs/nrpe.md says."""
+"""Prometheus and the dashboard for Grafana show what docs/guides/from-nrpe.md says."""
 
 from __future__ import annotations
 
@@ -13,4 +13,4 @@ from tests.docs.page import ROOT, Block, Reader, typed
 @pytest.mark.timeout(600)
 def test_prometheus_answers_as_the_page_says(tmp_path: Path) -> None:
     ask = Block(0, "sh", text="python3 -m tests.docs.prometheus_queries\n")
-    Reader.in_checkout(tmp_path).type([*typed(ROOT / "docs" / "nrpe.md"), ask], within=500)
+    Reader.in_checkout(tmp_path).type([*typed(ROOT / "docs/guides/from-nrpe.md"), ask], within=500)

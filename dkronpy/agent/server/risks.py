@@ -38,6 +38,8 @@ class ServerRisks:
         return [
             NodeCheck(
                 name="activity-log",
+                description="The server can't write to its `activity-log`.",
+                page="docs/reference/settings.md",
                 probe=self._audit_archive_faults,
                 single_node_title="The server {node} can't write its activity log",
                 multi_node_title="Several servers can't write their activity logs",
@@ -47,6 +49,7 @@ class ServerRisks:
             ),
             NodeCheck(
                 name="clock",
+                description="The server's clock is more than 1 second off, so it can't lead.",
                 probe=self._clock_faults,
                 single_node_title="{node} can't lead, because its clock is wrong",
                 multi_node_title="Several servers can't lead, because their clocks are wrong",
@@ -54,6 +57,8 @@ class ServerRisks:
             ),
             NodeCheck(
                 name="etcd",
+                description="The server can't maintain the embedded store, or it sees a second store.",
+                page="docs/reference/embedded-store.md",
                 probe=self._etcd_faults,
                 single_node_title="The server {node} has a problem with the embedded store",
                 multi_node_title="Several servers have a problem with the embedded store",
@@ -64,6 +69,7 @@ class ServerRisks:
             ),
             NodeCheck(
                 name="missing",
+                description="The server lacks a processor's package, a secret's key, or what a channel needs.",
                 probe=self._find_missing_here,
                 single_node_title="{node} lacks something that jobs or channels need",
                 multi_node_title="Several servers lack something that jobs or channels need",
@@ -72,6 +78,7 @@ class ServerRisks:
             ),
             NodeCheck(
                 name="zone",
+                description="The server's time zone differs from the cluster's.",
                 probe=self.zone.faults,
                 single_node_title="{node} has another time zone than the cluster",
                 multi_node_title="Several servers have another time zone than the cluster",

@@ -76,8 +76,8 @@ class CheckResults(Collector):
         labels = ("job_name", "node")
         help_text = "Result of a check: 0 ok, 1 warning, 2 critical, 3 unknown."
         status = GaugeMetricFamily("dkron_check_status", help_text, labels=labels)
-        times = GaugeMetricFamily("dkron_check_time_seconds", "When a check ended, since 1970.", labels=labels)
-        help_text = "Performance data of a check, in its own units."
+        times = GaugeMetricFamily("dkron_check_time_seconds", "Unix time when a check ended.", labels=labels)
+        help_text = "Performance data of a check, in its own units. Unknown values (U) are left out."
         values = GaugeMetricFamily("dkron_check_value", help_text, labels=(*labels, "label", "unit"))
         remaining = MAX_PERFORMANCE_VALUES
         for key, check in self._results.items():
@@ -142,8 +142,8 @@ class LeaderGauges(Collector):
         unavailable = leader.history_unavailable_seconds()
         for name, help_text, value in (
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag_seconds),
-            ("dkron_jobs", "Scheduled jobs.", len(scheduler.jobs) - len(scheduler.shadows)),
-            ("dkron_queued_executions", "Retries that wait for their time.", len(scheduler.runs.retries)),
+            ("dkron_jobs", "Scheduled jobs, without shadows.", len(scheduler.jobs) - len(scheduler.shadows)),
+            ("dkron_queued_executions", "Retries that are not due yet.", len(scheduler.runs.retries)),
             ("dkron_groups_in_flight", "Runs that have not ended.", scheduler.runs.in_flight_count),
             ("dkron_fires_waiting", "Fires that wait for their turn or for a node.", waiting),
             ("dkron_groups_in_store", "Runs not yet moved to the history.", len(scheduler.runs)),
@@ -151,7 +151,8 @@ class LeaderGauges(Collector):
         ):
             yield GaugeMetricFamily(name, help_text, value=value)
         parts = {part.value: float(part is leader.bottleneck) for part in Bottleneck}
-        yield labelled_gauge("dkron_bottleneck", "1 for the part that keeps the cluster behind.", "part", parts)
+        help_text = "1 for the part that limits an overloaded cluster: nodes, leader, store or history."
+        yield labelled_gauge("dkron_bottleneck", help_text, "part", parts)
 
 
 @dataclass(eq=False)
@@ -168,7 +169,8 @@ class ClusterGauges(Collector):
     def collect(self) -> Iterable[Metric]:
         if not self.leading():
             return
-        state = GaugeMetricFamily("dkron_node_state", "1 for the node's current state.", labels=("node", "state"))
+        help_text = "1 for the node's current state: alive, leaving, left or failed."
+        state = GaugeMetricFamily("dkron_node_state", help_text, labels=("node", "state"))
         for node in self.nodes():
             state.add_metric((node.name, node.status.name.lower()), 1)
         yield state
@@ -197,7 +199,7 @@ class DiskGauges(Collector):
             return
         help_text = "Free space on the disk that holds the data directory."
         yield GaugeMetricFamily("dkron_disk_free_bytes", help_text, value=usage.free)
-        yield GaugeMetricFamily("dkron_disk_size_bytes", "Size of that disk.", value=usage.total)
+        yield GaugeMetricFamily("dkron_disk_size_bytes", "Size of the data directory's disk.", value=usage.total)
 
 
 class CertificateGauge(Collector):
@@ -209,7 +211,7 @@ class CertificateGauge(Collector):
 
     def collect(self) -> Iterable[Metric]:
         name = f"dkron_{self._port}_certificate_left_seconds"
-        text = f"Time until the certificate of the {self._port.upper()} port, or the authority of its callers, expires."
+        text = f"Time until the certificate of the {self._port.upper()} port, or the CA of its clients, expires."
         yield labelled_gauge(name, text, "certificate", self._seconds_left())
 
 

@@ -138,38 +138,38 @@ def _outcomes(row: JobRow) -> _Samples:
 
 
 _JOB_METRICS: Final[Mapping[_Family, Callable[[JobRow, _Points, _Points], _Samples]]] = {
-    _Family("dkron_runs_total", "dsari_run_count", "counter", "Executions that ended."):
+    _Family("dkron_runs_total", "dsari_run_count", "counter", "Finished executions, on all nodes, with retries."):
         lambda row, *_: row.success + row.failed,
     _Family("dkron_runs_success_total", "dsari_run_success_count", "counter", "Executions that succeeded."):
         lambda row, *_: row.success,
-    _Family("dkron_runs_failure_total", "dsari_run_failure_count", "counter", "Executions that ended otherwise."):
+    _Family("dkron_runs_failure_total", "dsari_run_failure_count", "counter", "Unsuccessful executions."):
         lambda row, *_: row.failed,
     _Family(
-        "dkron_run_duration_seconds", "dsari_run_duration_seconds", "summary", "From start to end of an execution."
+        "dkron_run_duration_seconds", "dsari_run_duration_seconds", "summary", "Duration of the job's executions."
     ):
         lambda row, durations, _: _summary(durations, row.statistics.run_time, row.statistics.observed),
     _Family(
         "dkron_run_latency_seconds", "dsari_run_latency_seconds", "summary",
-        "From the time an execution was due to its start.",
+        "Time from when an execution was due to its start, including waits for its turn or for a retry.",
     ):
         lambda row, _, latencies: _summary(latencies, row.statistics.latency, row.statistics.observed),
     _Family("dkron_last_run_exit_code", "dsari_last_run_exit_code", "gauge", "Exit code of the last execution to end."):
         lambda row, *_: None if row.last is None else row.last.exit_code,
-    _Family("dkron_last_run_schedule_time", "dsari_last_run_schedule_time", "gauge", "When that execution was due."):
+    _Family("dkron_last_run_schedule_time", "dsari_last_run_schedule_time", "gauge", "When the last run was due."):
         lambda row, *_: None if row.last is None else row.last.fire / 1e9,
-    _Family("dkron_last_run_start_time", "dsari_last_run_start_time", "gauge", "When it started."):
+    _Family("dkron_last_run_start_time", "dsari_last_run_start_time", "gauge", "When the last finished run started."):
         lambda row, *_: None if row.last is None or row.last.started is None else row.last.started / 1e9,
-    _Family("dkron_last_run_stop_time", "dsari_last_run_stop_time", "gauge", "When it ended."):
+    _Family("dkron_last_run_stop_time", "dsari_last_run_stop_time", "gauge", "When the last run ended."):
         lambda row, *_: None if row.last is None else row.last.finished / 1e9,
-    _Family("dkron_job_executions_total", "", "counter", "Executions that ended, by outcome."):
+    _Family("dkron_job_executions_total", "", "counter", "Executions: success, failed, timed_out, killed or lost."):
         lambda row, *_: _outcomes(row),
-    _Family("dkron_runs_missed_total", "", "counter", "Missed runs: due, but not started."):
+    _Family("dkron_runs_missed_total", "", "counter", "Runs that were too late to start, or had no node."):
         lambda row, *_: row.missed,
-    _Family("dkron_job_executions_succeeded_total", "", "counter", "Executions that succeeded, by Dkron's name."):
+    _Family("dkron_job_executions_succeeded_total", "", "counter", "Dkron's name for dkron_runs_success_total."):
         lambda row, *_: row.success,
-    _Family("dkron_job_executions_failed_total", "", "counter", "Executions that ended otherwise, by Dkron's name."):
+    _Family("dkron_job_executions_failed_total", "", "counter", "Dkron's name for dkron_runs_failure_total."):
         lambda row, *_: row.failed,
-    _Family("dkron_run_cpu_seconds_total", "", "counter", "Processor time of executions."):
+    _Family("dkron_run_cpu_seconds_total", "", "counter", "CPU time of executions."):
         lambda row, *_: row.statistics.cpu / 1e9,
     _Family("dkron_last_run_max_memory_bytes", "", "gauge", "Peak memory of the last execution to end."):
         lambda row, *_: None if row.last is None or row.last.usage is None else row.last.usage.max_memory,

@@ -49,22 +49,22 @@ class Metrics:
         histogram = partial(Histogram, registry=registry)
         gauge("dkron_build_info", "Always 1.", ("version",)).labels(__version__).set(1)
         self.leading = gauge("dkron_leader", "1 on the leader, else 0.")
-        self.epoch = gauge("dkron_leader_epoch", "Epoch of this node's last claim.")
+        self.epoch = gauge("dkron_leader_epoch", "The epoch in which this server last became the leader.")
         help_text = "Largest difference between this server's clock and another server's."
         self.clock_offset = gauge("dkron_clock_offset_seconds", help_text)
-        help_text = "From a scheduled fire to the start of its first attempt."
+        help_text = "Time from a scheduled fire to the start of its first attempt."
         self.lateness = histogram("dkron_lateness_seconds", help_text, buckets=LATENESS_BUCKETS_SECONDS)
         help_text = "Lateness of runs, without the time that they waited for their turn or for a node."
         self.dispatch = histogram("dkron_dispatch_seconds", help_text, buckets=LATENESS_BUCKETS_SECONDS)
-        help_text = "From start to end of an execution."
+        help_text = "Duration of the executions of all jobs."
         self.duration = histogram("dkron_duration_seconds", help_text, buckets=DURATION_BUCKETS_SECONDS)
-        self.fires = counter("dkron_fires", "Fires and triggers decided, by outcome and reason.", ("outcome", "reason"))
+        self.fires = counter("dkron_fires", "Fires and triggers: run, skipped or missed.", ("outcome", "reason"))
         help_text = "How long the store took for the leader's commits."
         self.commit_seconds = histogram("dkron_store_commit_seconds", help_text, buckets=COMMIT_BUCKETS_SECONDS)
         help_text = "How long calls to the store have been failing, 0 if they succeed."
         self.store_failing = gauge("dkron_store_failing_seconds", help_text)
-        self._notifications = counter("dkron_notifications", "Notifications that were sent or given up.", ("outcome",))
-        help_text = "Reports after executions, by receiver and outcome."
+        self._notifications = counter("dkron_notifications", "Notifications: sent or given_up.", ("outcome",))
+        help_text = "Per-run reports and processor calls: delivered or given_up."
         self._reports = counter("dkron_reports", help_text, ("receiver", "outcome"))
         self.running = gauge("dkron_running_executions", "Executions in flight on this node.")
         self.issues = gauge("dkron_health_issues", "Issues that /health reports.")

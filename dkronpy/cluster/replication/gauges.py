@@ -34,7 +34,7 @@ class StoreGauges(Collector):
         for name in me.voters:
             healthy.add_metric((name,), name not in failing)
         yield healthy
-        help_text = "How many more servers may fail; negative without a majority."
+        help_text = "How many more servers may fail; negative without quorum."
         yield GaugeMetricFamily("dkron_store_failure_tolerance", help_text, view.failure_tolerance)
         yield GaugeMetricFamily("dkron_store_quota_bytes", "The size at which etcd rejects writes.", self._quota_bytes)
         if me.etcd is not None:

@@ -55,6 +55,9 @@ class HealthCheck:
     nodes. In the texts below, `{name}` stands for the alarm's name and `{of}` for its subject."""
 
     name: str
+    description: str = ""
+    """When the alarm is raised, for the manual. It names the delay unless that is the usual 5 minutes."""
+    page: str = "docs/guides/troubleshoot-cluster.md"
     raised_by: RaisedBy = RaisedBy.LEADER
     resolved_text: str = "The alarm {name} has ended"
     resolved_text_by_subject: Mapping[str, str] = field(default_factory=dict)
@@ -63,6 +66,10 @@ class HealthCheck:
     other_end_texts: Mapping[str, Callable[[str, TimeNs], bool]] = field(default_factory=dict)
     """The texts for an alarm that ends although the fault was not fixed. Each text maps to its condition, which is
     called with the alarm's subject and start time."""
+
+    def alarm_text(self, fault: Fault) -> str:
+        """Return the text that users see. It ends with the page of the manual that helps."""
+        return f"{fault.text} (Help: {self.page})"
 
 
 @dataclass(frozen=True, kw_only=True)

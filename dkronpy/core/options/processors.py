@@ -54,21 +54,21 @@ _MAIL_ADDRESS_PATTERN: Final = re.compile(r"[^\s@,<>\"]+@[^\s@,<>\"]+")
 
 
 class LogProcessorConfig(msgspec.Struct, frozen=True, gc=False):
-    """Writes the output to the server's log."""
+    """Writes the output to the server's log, as warnings if the execution failed."""
 
     forward: bool
     """Whether the history keeps the output. Otherwise it gets a note that says where the output is."""
 
 
 class FilesProcessorConfig(msgspec.Struct, frozen=True, gc=False):
-    """Writes the output to a file on the server."""
+    """Writes the output to `LOG_DIR/JOB-EXECUTION.log` on the leader. You must delete old files yourself."""
 
     forward: bool
     log_dir: str
 
 
 class SyslogProcessorConfig(msgspec.Struct, frozen=True, gc=False):
-    """Sends the output to a syslog daemon."""
+    """Sends each line to syslog, with the facility `cron` and the tag `[dkron]`."""
 
     forward: bool
     address: str
@@ -76,7 +76,8 @@ class SyslogProcessorConfig(msgspec.Struct, frozen=True, gc=False):
 
 
 class FluentProcessorConfig(msgspec.Struct, frozen=True, gc=False):
-    """Sends the output to Fluentd or Fluent Bit."""
+    """Sends the output to the `forward` input of Fluentd or Fluent Bit. Set `FLUENTBIT_HOST`, `FLUENTBIT_PORT` (24224)
+    and `FLUENTBIT_TAG` (`dkron`) in the servers' environment."""
 
     forward: bool
 
@@ -86,29 +87,32 @@ class ElasticsearchProcessorConfig(msgspec.Struct, frozen=True, gc=False):
 
     forward: bool
     config: str
-    """An entry of the server's file `dkron-processor-elasticsearch.yml`, which replaces `urls` and `index`."""
+    """An entry of the server's file `dkron-processor-elasticsearch.yml`, which replaces `url` and `index`."""
     urls: tuple[str, ...]
-    """The nodes of one cluster."""
+    """The nodes of one cluster, separated by commas."""
     index: str
 
 
 class EmailProcessorConfig(msgspec.Struct, frozen=True, gc=False):
-    """Sends a mail about the execution."""
+    """Sends a mail about a failed execution."""
 
     provider: str
     """The name of an entry in the server's file `dkron-processor-email.yml`. Empty: the server's `mail-…` settings."""
     emails: tuple[str, ...]
+    """The recipients, separated by commas."""
     on_success: bool
     """Whether successes are reported as well as failures."""
 
 
 class SlackProcessorConfig(msgspec.Struct, frozen=True, gc=False):
-    """Sends a message about the execution to Slack."""
+    """Sends a message about a failed execution to Slack."""
 
     team: str
     """The name of an entry in the server's file `dkron-processor-slack.yml`."""
     channel: str
+    """The Slack channel. Only legacy webhooks let you choose it."""
     on_success: bool
+    """Whether successes are reported as well as failures."""
 
 
 class PluginProcessorConfig(msgspec.Struct, frozen=True, gc=False):

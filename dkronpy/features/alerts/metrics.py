@@ -57,7 +57,9 @@ class AlertGauges(Collector):
 def job_health_gauges(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> Iterator[GaugeMetricFamily]:
     """Yield the gauges of broken, flapping and silenced jobs, and of silenced nodes. Healthy jobs have no series."""
     broken = GaugeMetricFamily(
-        "dkron_job_broken_seconds", "How long the job has not worked.", labels=("job_name", "level", "problem")
+        "dkron_job_broken_seconds",
+        "How long the job has been broken, once notify.after is reached. The problem is failed, missed, late or long.",
+        labels=("job_name", "level", "problem"),
     )
     flapping_gauge = GaugeMetricFamily(
         "dkron_job_flapping_seconds", "How long the job has kept failing and recovering.", labels=("job_name", "level")
@@ -112,4 +114,4 @@ def _select_jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:
 def _silenced_nodes(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> GaugeMetricFamily:
     silences = [stored.value for stored in mirror.table(SILENCES).values() if not stored.value.jobs]
     silenced = {node.name: 1 for node in nodes if find_active_silence(silences, "", (node.name,), "", now) is not None}
-    return labelled_gauge("dkron_node_silenced", "1 if the node is silenced.", "node", silenced)
+    return labelled_gauge("dkron_node_silenced", "1 if the node is silenced for all channels.", "node", silenced)

@@ -41,6 +41,8 @@ class DsariFeature(Feature):
         self.checks = [
             NodeCheck(
                 name="job-dir",
+                description="The job directory is invalid or outdated, or some of its jobs can't be saved.",
+                page="docs/reference/dsari.md",
                 probe=self._directory_faults,
                 single_node_title="{node} can't apply its job directory",
                 multi_node_title="Several servers can't apply their job directories",
@@ -51,6 +53,8 @@ class DsariFeature(Feature):
             ),
             NodeCheck(
                 name="trigger-files",
+                description="The server can't read or change its `trigger-dir`.",
+                page="docs/reference/dsari.md",
                 probe=lambda: [self._triggers.fault] if self._triggers.fault else [],
                 single_node_title="The server {node} can't handle trigger files",
                 multi_node_title="Several servers can't handle trigger files",
@@ -97,7 +101,7 @@ class JobDirectoryGauges(Collector):
         report = self._report()
         yield GaugeMetricFamily("dkron_source_jobs", "Jobs that the job directory defines.", value=len(report.jobs))
         yield GaugeMetricFamily("dkron_source_problems", "Problems in the job directory.", value=len(report.problems))
-        description = "When the job directory was last read, since 1970."
+        description = "Unix time when the job directory was last read."
         yield GaugeMetricFamily("dkron_source_looked_at_timestamp_seconds", description, value=report.at / 1e9)
         states = {name.value: float(name is report.state) for name in SourceState}
         yield labelled_gauge("dkron_source_state", "1 for the job directory's current state.", "state", states)

@@ -28,12 +28,23 @@ def build_migration_checks(host: FeatureHost, store: ComparisonStore, takeover: 
     return [
         ClusterCheck(
             name="switch",
+            description="Runs have waited for 2 minutes because a cutover does not finish.",
+            page="docs/reference/shadows.md",
             probe=lambda: find_cutover_faults(migrating_jobs(host.mirror)),
             resolved_text="No job is stuck between two schedulers any more",
         ),
-        ClusterCheck(name="twice", probe=running_twice, resolved_text="No job is seen to run twice any more"),
+        ClusterCheck(
+            name="twice",
+            description="An old scheduler still runs a job after its cutover. Raised after 10 seconds. It ends "
+            "when a later run starts only here, or with `dkron compare --forget JOB`.",
+            page="docs/reference/shadows.md",
+            probe=running_twice,
+            resolved_text="No job is seen to run twice any more",
+        ),
         NodeCheck(
             name="dkron",
+            description="The server sees nodes that still run Dkron. They get no jobs.",
+            page="docs/guides/from-dkron.md",
             probe=takeover.faults,
             single_node_title="{node} sees nodes that still run Dkron",
             multi_node_title="Some nodes still run Dkron",

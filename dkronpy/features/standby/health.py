@@ -25,6 +25,9 @@ def standby_check(mirror: Mirror) -> ClusterCheck:
 
     return ClusterCheck(
         name="standby",
+        description="`link`: replication has failed for 1 minute. `missing`: the standby lacks something that jobs "
+        "need. `takeover` (raised at once): the standby has taken over without stopping the other cluster.",
+        page="docs/guides/standby.md",
         probe=probe,
         resolved_text_by_subject={
             "link": "The cluster and its standby work together again",

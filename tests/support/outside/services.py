@@ -1,4 +1,4 @@
-"""Imitations of chats and paging services. Each refuses what the service's documents forbid: see docs/channels.md."""
+"""Imitations of chats and paging services. Each refuses what the service's documents forbid."""
 
 from __future__ import annotations
 

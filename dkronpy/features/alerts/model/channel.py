@@ -194,11 +194,13 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     cluster: bool = False
     """Whether the channel is notified about the cluster, even if it isn't a default channel."""
     rules: Annotated[List[RoutingRule], Field(max_length=MAX_RULES)] = ()
-    """The channel is notified about the jobs that any of these rules selects."""
+    """The channel is notified about the jobs that any of these rules selects, unless they name their own channels.
+    A rule has conditions that must all hold: `jobs` (names, with `*`), `tags`, `metadata`, `groups` or `owner`."""
     quiet: Blackouts = ()
     """Times when messages wait, unless they are urgent. They then arrive as one digest."""
     limit: Annotated[int, Field(ge=1, le=10_000)] = 20
-    """The hourly limit of messages about the jobs of one owner. Urgent messages and cluster alarms are exempt."""
+    """The hourly limit of messages about the jobs of one owner. Each team counts separately. Further messages
+    wait and then arrive as one. Urgent messages and cluster alarms are exempt."""
     escalate: Escalation | None = None
     """Who is notified next if nobody acknowledges a job's failure."""
     slack: ServiceUrl = ""
@@ -215,7 +217,8 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     alertmanager: ServiceUrl = ""
     """The URL of Prometheus's Alertmanager. Secret, because it may contain a login."""
     receives: Annotated[Receives, CHOICE] | None = None
-    """The channel is notified about `urgent` or `all` jobs and alarms, even if the jobs have other channels."""
+    """The channel is notified about `urgent` or `all` jobs and alarms, even if the jobs have other channels. This
+    covers all teams, so it is refused for a channel that belongs to a team."""
     jsm: channel_services.JiraIntegration | None = None
 
     def check(self) -> None:

@@ -120,15 +120,15 @@ CHANNEL_KINDS: Final[Mapping[str, ChannelKind]] = {
         target=", ".join,
         server=_mail_server,
     ),
-    "slack": _url_kind("slack", "Slack", "an incoming web hook of Slack"),
-    "teams": _url_kind("teams", "Teams", "the web hook of a workflow in Microsoft Teams"),
-    "mattermost": _url_kind("mattermost", "Mattermost", "an incoming web hook of Mattermost"),
-    "discord": _url_kind("discord", "Discord", "a web hook of Discord"),
+    "slack": _url_kind("slack", "Slack", "a Slack incoming webhook"),
+    "teams": _url_kind("teams", "Teams", "the webhook of a Microsoft Teams workflow that posts the card"),
+    "mattermost": _url_kind("mattermost", "Mattermost", "a Mattermost incoming webhook"),
+    "discord": _url_kind("discord", "Discord", "a Discord webhook; add ?thread_id=ID for a thread or forum"),
     "ntfy": ChannelKind(
         "ntfy",
         (
             ChannelInput(
-                "ntfy.url", "URL", "--ntfy", "URL", "a topic of ntfy, such as https://ntfy.sh/TOPIC", "url", secret=True
+                "ntfy.url", "URL", "--ntfy", "URL", "an ntfy topic, such as https://ntfy.sh/TOPIC", "url", secret=True
             ),
             ChannelInput("ntfy.token", "Access token", "--ntfy-token", "TOKEN", "for a protected topic", secret=True),
         ),
@@ -150,7 +150,7 @@ CHANNEL_KINDS: Final[Mapping[str, ChannelKind]] = {
         (
             ChannelInput(
                 "webhook.url", "URL", "--webhook", "URL",
-                "an HTTP request to this URL, of which only the server is shown", "url", secret=True,
+                "any HTTP endpoint; only its host is shown later", "url", secret=True,
             ),
             ChannelInput("webhook.method", "Method", "--method", "METHOD", default="POST"),
             ChannelInput("webhook.headers", "Headers", "--header", "'NAME: VALUE'", type="pairs", secret=True),
@@ -176,7 +176,7 @@ CHANNEL_KINDS: Final[Mapping[str, ChannelKind]] = {
         "Notifier",
         (
             ChannelInput(
-                "notifier", "Notifier", "--notifier", "NAME", "a notifier of a package that all servers have",
+                "notifier", "Notifier", "--notifier", "NAME", "a plug-in that is installed on all servers",
                 "notifier",
             ),
             ChannelInput(

@@ -88,7 +88,7 @@ class AlarmReconciler:
     def _unrepaired_text(self, name: str, alarm: Alarm) -> str | None:
         """Return the closing text of an alarm that ends although its fault may remain, or None after a repair."""
         kind, _, target = name.partition("/")
-        check = self.checks.get(kind) or HealthCheck(name=kind)
+        check = self._find_check(kind)
         for text, applies in check.other_end_texts.items():
             if applies(target, alarm.since):
                 return text
@@ -98,20 +98,24 @@ class AlarmReconciler:
             return UnrepairedEnd.DRAINED if target in self.mirror.drains else UnrepairedEnd.REMOVED
         return UnrepairedEnd.GONE if self._is_raised_by_leader(kind) else UnrepairedEnd.LONG_GONE
 
+    def _find_check(self, kind: str) -> HealthCheck:
+        return self.checks.get(kind) or HealthCheck(name=kind)
+
     def _is_raised_by_leader(self, kind: str) -> bool:
         return kind in self.checks and self.checks[kind].raised_by is RaisedBy.LEADER
 
     async def _raise(self, name: str, fault: Fault, lasted: float) -> None:
         raised = open_alarms(self.mirror).get(name)
+        text = self._find_check(name.partition("/")[0]).alarm_text(fault)
         if raised is None:
-            log.error("alarm %s: %s", name, fault.text)
+            log.error("alarm %s: %s", name, text)
             since = self.now() - int(lasted * SECOND)
-            alarm = Alarm(fault.text, since, self.server_name, fault.node, title=fault.title)
+            alarm = Alarm(text, since, self.server_name, fault.node, title=fault.title)
             await self._write(self.alarms.raise_alarm(name, alarm))
         elif raised.by != self.server_name and raised.by not in self.live_nodes():
             await self._write(self.alarms.amend(name, by=self.server_name))
-        elif fault.updates_alarm and raised.text != fault.text:
-            await self._write(self.alarms.amend(name, text=fault.text))
+        elif fault.updates_alarm and raised.text != text:
+            await self._write(self.alarms.amend(name, text=text))
 
     async def _write(self, writing: Coroutine[Any, Any, None]) -> None:
         try:

@@ -1,6 +1,6 @@
 """Detects and describes faults of the whole cluster, for the watchdog. A fault that lasts becomes an alarm.
 
-`docs/notifications.md` lists all alarms."""
+`docs/reference/alarms.md` lists all alarms."""
 
 from __future__ import annotations
 
@@ -58,6 +58,8 @@ def cluster_checks(host: FeatureHost) -> list[ClusterCheck]:
     return [
         ClusterCheck(
             name="node",
+            description="A node is gone without leaving or being drained. The notification waits until it has been "
+            "gone for 10 minutes, in case it is rebooting.",
             probe=lambda: absent_node_faults(
                 host.nodes(), {*host.mirror.drains, *host.closed_ports}, host.failing_store_members()
             ),
@@ -65,17 +67,36 @@ def cluster_checks(host: FeatureHost) -> list[ClusterCheck]:
         ),
         ClusterCheck(
             name="store",
+            description="A member of the store does not work.",
+            page="docs/guides/recover.md",
             probe=lambda: _store_faults(host),
             resolved_text="All members of the store work again",
             raised_by=RaisedBy.LEADER_OR_DEPUTY,
         ),
         ClusterCheck(
-            name="history", probe=lambda: _history_faults(host), resolved_text="The run history can be written again"
+            name="history",
+            description="The run history has not been writable for 2 minutes.",
+            probe=lambda: _history_faults(host),
+            resolved_text="The run history can be written again",
         ),
-        ClusterCheck(name=BEHIND_ALARM, probe=lambda: behind_faults(host), resolved_text="The cluster has caught up"),
-        ClusterCheck(name="pause", probe=lambda: _pause_faults(host), resolved_text="Scheduling is no longer paused"),
+        ClusterCheck(
+            name=BEHIND_ALARM,
+            description="For 1 minute, more runs have been due than the cluster can start.",
+            probe=lambda: behind_faults(host),
+            resolved_text="The cluster has caught up",
+        ),
+        ClusterCheck(
+            name="pause",
+            description="All scheduling has been paused for a day.",
+            page="docs/guides/maintenance.md",
+            probe=lambda: _pause_faults(host),
+            resolved_text="Scheduling is no longer paused",
+        ),
         ClusterCheck(
             name="channel",
+            description="Messages to a channel, or mails to job owners, have failed for 15 minutes. The alarm ends "
+            "when a message is delivered. A permanently rejected message counts for a day at most.",
+            page="docs/reference/channels.md",
             probe=channels,
             resolved_text="No message waits for the channel {of} any more",
             resolved_text_by_subject={OWNER_CHANNEL: "No message waits for owners of jobs any more"},

@@ -16,6 +16,8 @@ from dkronpy.util.plain_text import join_names
 
 START_FAILURE_CHECK: Final = NodeCheck(
     name="starts",
+    description="The node has no runner, or failed to start three runs in a row, the last within an hour. "
+    "Raised after 30 seconds.",
     single_node_title="The node {node} can't start runs",
     multi_node_title="Several nodes can't start runs",
     advice="Its runs go to other nodes where their tags allow that. Repair the node, or change the jobs' tags",
@@ -27,6 +29,7 @@ START_FAILURE_CHECK: Final = NodeCheck(
 EXTERNAL_NODE_CHECKS: Final = (
     NodeCheck(
         name="node-clock",
+        description="The node's clock differs from the leader's by more than 2 seconds.",
         single_node_title="The clock of the node {node} is wrong",
         multi_node_title="The clocks of several nodes differ from the leader's",
         advice="Its jobs start on time but see the wrong time. Set its clock, and keep it right with NTP",
@@ -37,6 +40,8 @@ EXTERNAL_NODE_CHECKS: Final = (
     START_FAILURE_CHECK,
     NodeCheck(
         name="unreachable",
+        description="The node is up, but a firewall, NAT or a bad certificate blocks its RPC or gossip port.",
+        page="docs/reference/network.md",
         single_node_title="The node {node} runs, but can't be reached",
         multi_node_title="Several nodes run, but can't be reached",
         advice="Its runs may be late or missed. Check the firewall and the certificates of both ends, and run "

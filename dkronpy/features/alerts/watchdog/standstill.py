@@ -16,7 +16,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.faults import Fault
+from dkronpy.core.model.faults import Fault, HealthCheck, RaisedBy
 from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS
@@ -32,6 +32,12 @@ log = logging.getLogger(__name__)
 
 STANDSTILL_EVENT: Final = "dkron-standstill"
 STANDSTILL_ALARM: Final = "scheduling"
+STANDSTILL_CHECK: Final = HealthCheck(
+    name=STANDSTILL_ALARM,
+    description="No job has started for 1 minute, because there is no leader, the store is down, or the leader hangs.",
+    resolved_text="Jobs start again",
+    raised_by=RaisedBy.ANY_SERVER,
+)
 REPORT_DELAY_SECONDS: Final = 60.0
 """This delay is longer than a normal change of leader."""
 OBJECTION_WAIT_SECONDS: Final = 10.0
@@ -142,7 +148,9 @@ class StandstillReporter:
         channels = {name: record.value.channel for name, record in self.mirror.table(CHANNELS).items()}
         remaining = set(cluster_recipients(channels, urgent=True)) - self._sent_to - self._rejected_by
         now = self.now()
-        outage = Outage(OutageKind.FAULT, self._since, now, detail=fault.text, title=fault.title)
+        outage = Outage(
+            OutageKind.FAULT, self._since, now, detail=STANDSTILL_CHECK.alarm_text(fault), title=fault.title
+        )
         subject = NotificationSubject(STANDSTILL_ALARM, outage, urgent=True)
         await asyncio.gather(*(self._deliver(Notification(channel, now, (subject,))) for channel in sorted(remaining)))
 

@@ -34,7 +34,7 @@ from dkronpy.features.alerts.watchdog.health_poller import HealthPoller
 from dkronpy.features.alerts.watchdog.heartbeat import send_heartbeats
 from dkronpy.features.alerts.watchdog.node_faults import START_FAILURE_CHECK, clock_faults
 from dkronpy.features.alerts.watchdog.overdue_fires import MAX_DECISION_DELAY_NS, OverdueFireDetector
-from dkronpy.features.alerts.watchdog.standstill import STANDSTILL_ALARM, SchedulingStandstill, StandstillReporter
+from dkronpy.features.alerts.watchdog.standstill import STANDSTILL_CHECK, SchedulingStandstill, StandstillReporter
 from dkronpy.features.feature import FeatureHost
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import start_critical_task
@@ -138,19 +138,25 @@ class Watchdog:
             *node_faults.EXTERNAL_NODE_CHECKS,
             ClusterCheck(
                 name=UNTAGGED_ALARM,
+                description="A one-node cluster has grown, so its untagged jobs run on every node. Raised at once.",
+                page="docs/guides/choose-nodes.md",
                 probe=self._growth.find_faults,
                 resolved_text="It is settled where jobs without tags run",
             ),
             ClusterCheck(
-                name="server", probe=self._isolated_servers, resolved_text="The server {of} can reach the store again"
+                name="server",
+                description="The server can't reach the store, but other servers can.",
+                probe=self._isolated_servers,
+                resolved_text="The server {of} can reach the store again",
             ),
             ClusterCheck(
                 name="fires",
+                description="The leader has ignored a due run for 2 minutes, although the cluster is not `behind`.",
                 probe=self._undecided_fires,
                 resolved_text="The leader starts all jobs again",
                 raised_by=RaisedBy.ANY_SERVER,
             ),
-            HealthCheck(name=STANDSTILL_ALARM, resolved_text="Jobs start again", raised_by=RaisedBy.ANY_SERVER),
+            STANDSTILL_CHECK,
         ]
 
     def _isolated_servers(self) -> dict[str, Fault]:

@@ -1,4 +1,5 @@
-"""Publishes messages to a topic of ntfy, a push notification service."""
+"""Publishes messages to a topic of ntfy, a push notification service.
+Format and limits follow the manual and the server's code in binwiederhier/ntfy."""
 
 from __future__ import annotations
 

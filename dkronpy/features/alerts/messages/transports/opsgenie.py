@@ -1,4 +1,5 @@
-"""Opens, acknowledges and closes alerts in Opsgenie, through its Alert API."""
+"""Opens, acknowledges and closes alerts in Opsgenie, through its Alert API.
+Format and limits follow docs.opsgenie.com and opsgenie/opsgenie-oas."""
 
 from __future__ import annotations
 

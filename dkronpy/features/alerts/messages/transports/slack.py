@@ -1,6 +1,7 @@
 """Delivers messages to an incoming web hook of Slack, as blocks.
 
-Links are not buttons: Slack shows a warning beside a button unless an app answers the click."""
+Links are not buttons: Slack shows a warning beside a button unless an app answers the click.
+Format and limits follow the Block Kit types in slackapi/node-slack-sdk."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Delivers messages to the web hook of a workflow in Microsoft Teams, as an Adaptive Card."""
+"""Delivers messages to the web hook of a workflow in Microsoft Teams, as an Adaptive Card.
+Format and limits follow Microsoft Learn (Teams connector, incoming webhooks, Adaptive Cards)."""
 
 from __future__ import annotations
 

@@ -141,9 +141,10 @@ async def test_what_has_become_of_a_node() -> None:
 
 
 async def test_every_alarm_has_words_for_its_end() -> None:
-    page = (Path(__file__).parents[5] / "docs/notifications.md").read_text()
-    table = page[page.index("| alarm |") :].partition("\n\n")[0]
-    names = [re.sub("[A-Z]+", "n2", name) for name in re.findall(r"^\| `(\S+)`", table, re.MULTILINE)]
+    page = (Path(__file__).parents[5] / "docs/reference/alarms.md").read_text()
+    table = page[page.index("| Alarm |") :].partition("\n\n")[0]
+    first_column = " ".join(row.split("|")[1] for row in table.splitlines())
+    names = [re.sub("[A-Z]+", "n2", name) for name in re.findall(r"`(\S+)`", first_column)]
     assert len(names) > 15
     ends = [failed(name, problem=OutageKind.FAULT, detail="It is broken. Mend it.", ended=NOW) for name in names]
     titles = {await World().title(end) for end in ends}

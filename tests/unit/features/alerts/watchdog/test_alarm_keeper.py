@@ -102,7 +102,16 @@ async def test_only_a_lasting_fault_is_an_alarm(world: World) -> None:
     await world.pass_time(30, lambda name: mine if name == "s1" else {})
     assert world.alarms == {}
     await world.pass_time(5, lambda name: mine if name == "s1" else {})
-    assert world.alarms == {"disk/s1": Alarm(FULL.text, world.now() - 30 * SECOND, "s1", title=FULL.title)}
+    text = f"{FULL.text} (Help: docs/guides/troubleshoot-cluster.md)"
+    assert world.alarms == {"disk/s1": Alarm(text, world.now() - 30 * SECOND, "s1", title=FULL.title)}
+
+
+@pytest.mark.parametrize("name", ["certificates", "certificates/s1"])
+async def test_an_alarm_names_its_page_even_after_its_text_changes(world: World, name: str) -> None:
+    await world.pass_time(10, lambda _: {name: Fault("It expires.", "In 2 days.", updates_alarm=True)})
+    assert world.alarms[name].text == "It expires. In 2 days. (Help: docs/guides/tls.md)"
+    await world.pass_time(10, lambda _: {name: Fault("It expires.", "Today.", updates_alarm=True)})
+    assert world.alarms[name].text == "It expires. Today. (Help: docs/guides/tls.md)"
 
 
 async def test_a_fault_that_comes_and_goes_is_one_alarm(world: World) -> None:
@@ -151,7 +160,7 @@ async def test_an_alarm_says_so_if_it_ends_without_a_repair(world: World) -> Non
     await world.stores["s1"].commit([], [Put(KEYS.drain("a1"), encode(Drain(1)))])
     await world.pass_time(RESOLVE_DELAY_SECONDS + 10, lambda _: {})
     assert all(world.alarms[name].ended for name in names)
-    texts = {name: world.alarms[name].text for name in names if world.alarms[name].text != FULL.text}
+    texts = {name: world.alarms[name].text for name in names if not world.alarms[name].text.startswith(FULL.text)}
     assert "pair" in texts.pop("standby/link")
     assert texts == {
         "node/a1": UnrepairedEnd.DRAINED.format(of="a1"),

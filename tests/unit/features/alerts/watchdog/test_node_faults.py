@@ -72,6 +72,10 @@ def test_every_kind_has_words_for_its_end() -> None:
         assert check.resolved_text_by_subject or check.resolved_text != HealthCheck(name=name).resolved_text, name
 
 
+def test_every_kind_has_a_description_for_the_manual() -> None:
+    assert [name for name, check in health_checks().items() if not check.description] == []
+
+
 def test_a_full_disk_is_one_story() -> None:
     told = {"a1": {**FULL, "runner": ["can't start a runner: No space left on device"]}}
     ((name, text),) = due(told).items()

@@ -134,7 +134,8 @@ async def test_one_server_sends_one_message_and_its_end(world: World) -> None:
     assert [(by, notification.channel) for by, _, notification in world.messages] == [("s1", "all"), ("s1", "ops")]
     (subject,) = world.messages[0][2].subjects
     assert subject.urgent
-    assert (subject.outage.title, subject.outage.detail) == (DOWN.fault.title, DOWN.fault.text)
+    assert subject.outage.title == DOWN.fault.title
+    assert subject.outage.detail == f"{DOWN.fault.text} (Help: docs/guides/troubleshoot-cluster.md)"
     ended = world.now()
     world.all_see(None)
     await world.pass_time(RESOLVE_DELAY_SECONDS - 10)

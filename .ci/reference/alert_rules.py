@@ -1,0 +1,27 @@
+"""Lists the alerts of a file in deploy/prometheus."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import yaml
+from alarms import link_to
+from markup import table
+
+FOLDER = Path(__file__).resolve().parents[2] / "deploy" / "prometheus"
+VALUE_NAMES = {"humanizeDuration": "DURATION", "humanizePercentage": "PERCENTAGE", "value": "N"}
+
+
+def render(file: str) -> str:
+    groups = yaml.safe_load((FOLDER / file).read_text())["groups"]
+    rows = [_row(rule) for group in groups for rule in group["rules"] if "alert" in rule]
+    return table(("Alert", "Severity", "Summary"), rows)
+
+
+def _row(rule: dict[str, Any]) -> tuple[str, str, str]:
+    notes = rule["annotations"]
+    severity = " or ".join(re.findall("critical|warning", rule["labels"]["severity"]))
+    summary = re.sub(r"\{\{.*?(\w+) \}\}", lambda match: VALUE_NAMES.get(match[1], match[1].upper()), notes["summary"])
+    return f"`{rule['alert']}`", severity, f"{summary}. See {link_to(notes['runbook'])}."
