@@ -22,6 +22,6 @@ def render(file: str) -> str:
 
 def _row(rule: dict[str, Any]) -> tuple[str, str, str]:
     notes = rule["annotations"]
-    severity = " or ".join(re.findall("critical|warning", rule["labels"]["severity"]))
+    severity: str = " or ".join(re.findall("critical|warning", rule["labels"]["severity"]))
     summary = re.sub(r"\{\{.*?(\w+) \}\}", lambda match: VALUE_NAMES.get(match[1], match[1].upper()), notes["summary"])
     return f"`{rule['alert']}`", severity, f"{summary}. See {link_to(notes['runbook'])}."
