@@ -22,16 +22,16 @@ _HELP_DETAILS: Final = """\
 Exit codes are those of Nagios plugins:
   0 ok        the newest run succeeded
   1 warning   it failed on some of its nodes, or a run is late or takes too long
-  2 critical  it failed, a fire did not run, or the job waits for a broken one
-  3 unknown   the job has not run, or the server does not answer
+  2 critical  it failed, a run was missed, or a broken parent blocks the job
+  3 unknown   the job has not run, or the server does not respond
 A job with exit_codes: nagios reports its own result, or unknown if a run has
 been missed since. Ages count from the end of the newest run. A shadow is ok.
 
 Without JOB, check the cluster:
   0 ok        it has no alarm, and every job works
   1 warning   it has alarms, or jobs that have failed and not worked since
-  2 critical  no server leads, or the server is unhealthy
-  3 unknown   the server does not answer"""
+  2 critical  there is no leader, or the server is unhealthy
+  3 unknown   the server does not respond"""
 _CHECK_STATUS_BY_JOB_STATUS: Final = {
     "success": CheckStatus.OK,
     "failed": CheckStatus.CRITICAL,

@@ -19,7 +19,7 @@ For more, type help(client). To exit, press Ctrl-D."""
 
 
 def add_commands(commands: CommandParser) -> None:
-    shell = commands.add_command("shell", open_shell, "start an interactive Python with a client of the server")
+    shell = commands.add_command("shell", open_shell, "start a Python shell with an API client")
     shell.examples = ["dkron shell", "dkron shell -c 'print(len(client.jobs()))'"]
     shell.add_argument("-c", dest="code", metavar="CODE", help="run this code and exit")
 

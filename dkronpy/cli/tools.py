@@ -14,7 +14,7 @@ OLDEST_GOSSIP_PROTOCOL_VERSION = 2
 
 
 def add_commands(commands: CommandParser) -> None:
-    keygen = commands.add_command("keygen", generate_key, "generate a key for --encrypt")
+    keygen = commands.add_command("keygen", generate_key, "generate an encryption key for the cluster")
     keygen.details = "Give every node of the cluster the same key. It encrypts gossip and authenticates nodes."
     keygen.examples = ["DKRON_ENCRYPT=$(dkron keygen) dkron agent --server --bind-addr 0.0.0.0"]
     commands.add_command("version", show_version, "print the version and the supported gossip protocols")

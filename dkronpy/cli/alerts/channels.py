@@ -40,8 +40,8 @@ _PARSING_BY_INPUT_TYPE: Final[dict[str, tuple[str, dict[str, Any]]]] = {
     "number": ("", {"type": parse_count}),
     "items": ("repeatable", {"action": "append"}),
     "lines": ("may be @FILE", {}),
-    "pairs": ("replaces all others; @FILE has one a line; repeatable", {"action": "append"}),
-    "options": ("a secret one may be @FILE or -; repeatable", {"action": "append", "type": parse_pair}),
+    "pairs": ("replaces all current values; @FILE reads one per line; repeatable", {"action": "append"}),
+    "options": ("secret values may be @FILE or -; repeatable", {"action": "append", "type": parse_pair}),
 }
 """For each type of input: a remark for the option's help, and further arguments for `add_argument`."""
 _INPUT_FORMATTERS: Final[dict[str, Callable[[Any], str]]] = {
@@ -71,20 +71,20 @@ _QUIET_PATTERN: Final = re.compile(r"(?:([A-Za-z,-]+) +)?(\d\d?):(\d\d) *[-–] 
 _MINUTES_PER_DAY: Final = 24 * 60
 _HELP_DETAILS: Final = """\
 A new channel needs one of the options under "where to". Options that are not
-given stay as they are. If the cluster's first channel is a service by name,
-such as --slack, it is a default channel, unless you say which jobs it is for.
+given stay as they are. The cluster's first channel becomes a default channel,
+unless you select its jobs or use --mail, --webhook, --apprise or --notifier.
 
 Nobody can read secret values back. To keep them out of the shell's history,
 write @FILE to read a value from a file, or - to read it from standard input. A
-password that begins with @ must come from one of these.
+password that begins with @ must be passed in one of these ways.
 
---job, --tag, --metadata, --group and --owner select jobs. Those that meet all
-of these conditions are reported to the channel. For several such rules, use
+--job, --tag, --metadata, --group and --owner select jobs. The channel is
+notified about jobs that meet all conditions. For several such rules, use
 `dkron apply`. Jobs can also name their channels themselves, in notify."""
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("channel", "manage channels: where notifications go")
+    group = commands.add_group("channel", "manage notification channels, such as Slack or email")
     group.add_command("list", list_channels, "list the channels")
     show = group.add_command("show", show_channel, "show a channel without its secrets")
     change = group.add_command("set", set_channel, "create or change a channel")
@@ -98,7 +98,7 @@ def add_commands(commands: CommandParser) -> None:
     ]
     change.usage = "%(prog)s CHANNEL [WHERE TO] [OPTIONS]"
     _add_set_options(change)
-    delete = group.add_command("delete", delete_channel, "delete a channel that no job or other channel names")
+    delete = group.add_command("delete", delete_channel, "delete a channel that no job or other channel uses")
     test = group.add_command("test", test_channel, "send a test message to a channel")
     for command in (show, change, delete, test):
         command.add_argument("channel", metavar="CHANNEL")
@@ -114,13 +114,13 @@ def _add_set_options(change: ArgumentParser) -> None:
             _add_input(group, input)
     jobs = change.add_argument_group("which jobs")
     jobs.add_argument(
-        "--receives", choices=[*_RECEIVES_LABELS], help="these jobs and alarms, also if they have other channels"
+        "--receives", choices=[*_RECEIVES_LABELS], help="receive these jobs and alarms even if they have other channels"
     )
     jobs.add_argument(
-        "--default", action=BooleanOptionalAction, help="the cluster, and jobs that have no other channel"
+        "--default", action=BooleanOptionalAction, help="receive cluster alarms, and jobs that have no other channel"
     )
-    jobs.add_argument("--cluster", action=BooleanOptionalAction, help="faults of the cluster")
-    add_repeatable(jobs, "--job", "JOB", "this job; * stands for any text")
+    jobs.add_argument("--cluster", action=BooleanOptionalAction, help="receive cluster alarms")
+    add_repeatable(jobs, "--job", "JOB", "jobs with this name; * is a wildcard")
     add_pairs(jobs, "--tag", "jobs with this tag")
     add_pairs(jobs, "--metadata", "jobs with this metadata")
     add_repeatable(jobs, "--group", "GROUP", "jobs of this concurrency group")
@@ -130,14 +130,14 @@ def _add_set_options(change: ArgumentParser) -> None:
         timing,
         "--quiet",
         "[DAYS] FROM-TO [ZONE]",
-        "when all but urgent messages wait for a digest, such as 22:00-07:00 or 'Sat,Sun 00:00-24:00 Asia/Tokyo' "
-        "(default zone: servers')",
+        "quiet hours, when non-urgent messages wait for a digest, such as 22:00-07:00 or 'Sat,Sun 00:00-24:00 "
+        "Asia/Tokyo' (default zone: the cluster's)",
         type=parse_quiet_time,
     )
-    add_count(timing, "--limit", "NUMBER", "the most messages in an hour for each owner, besides urgent ones")
+    add_count(timing, "--limit", "NUMBER", "the maximum number of non-urgent messages per hour and job owner")
     add_escalation_options(timing)
-    change.add_argument("--description", metavar="TEXT")
-    change.add_argument("--clear", action="append", default=[], choices=[*_CLEARABLE_FIELDS], help="repeatable")
+    change.add_argument("--description", metavar="TEXT", help="what the channel is for")
+    add_repeatable(change, "--clear", None, "empty this field", default=[], choices=[*_CLEARABLE_FIELDS])
 
 
 def _add_input(group: _ActionsContainer, input: ChannelInput, notice: str = "") -> None:

@@ -75,9 +75,9 @@ def describe_silences(silences: Sequence[Silence], now: datetime) -> list[Detail
 # ---- The commands and their options.
 
 _SUMMARIES: Final[dict[_TargetKind, str]] = {
-    "job": "hold back the messages about jobs",
-    "node": "hold back the messages about nodes, and about runs that fail only there",
-    "channel": "hold back all messages to channels",
+    "job": "mute notifications about jobs",
+    "node": "mute notifications about nodes, and about runs that fail only there",
+    "channel": "mute all notifications to channels",
 }
 _EXAMPLES: Final[dict[_TargetKind, tuple[str, ...]]] = {
     "job": (
@@ -89,21 +89,21 @@ _EXAMPLES: Final[dict[_TargetKind, tuple[str, ...]]] = {
     "channel": ("ops --for 30m",),
 }
 _HELP_DETAILS: Final = """\
-Runs and checks go on. When the silence ends, people are told what is still
-broken. In a name, * stands for any text; each name gets a silence of its own.
+Jobs keep running. When the silence ends, channels are notified of what is still
+broken. Each name gets its own silence, and may contain the wildcard `*`.
 
-With --schedule, it is a maintenance window: it begins at each fire, lasts for
---for, and repeats until --until or `dkron silence delete`."""
+--schedule creates a recurring maintenance window, and --for sets its length.
+The window repeats until the time in --until, or until you delete it."""
 _JOB_HELP_DETAILS: Final = """
 
-The silence of a job that is broken now also ends when the job works again, and
-so does one without --for and --until."""
+The job's next success ends the silence if the job is broken now, or if you give
+neither --for nor --until."""
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("silence", "show and end silences; job, node and channel silence begin them")
+    group = commands.add_group("silence", "list and end silences (to add one: dkron job silence)")
     listing = group.add_command("list", list_silences, "list silences, maintenance windows and acknowledgements")
-    listing.add_argument("--job", metavar="JOB", default="", help="only those that name this job, also by a pattern")
+    listing.add_argument("--job", metavar="JOB", default="", help="only silences that match this job")
     delete = group.add_command("delete", delete_silences, "end silences, maintenance windows and acknowledgements")
     delete.add_argument("ids", metavar="ID", nargs="+")
 
@@ -112,11 +112,11 @@ def add_commands_to(group: CommandParser) -> None:
     """Add the commands of `dkron job`."""
     add_silence_commands(group, "job")
     ack = group.add_command(
-        "ack", acknowledge, "acknowledge a job's failure: say that you work on it", aliases=["acknowledge"]
+        "ack", acknowledge, "acknowledge a job's failure, to show that you are working on it", aliases=["acknowledge"]
     )
     ack.details = (
-        "Reminders and escalations stop, and others see who has it. If the job is still broken when the time is over, "
-        "everybody is told again."
+        "Reminders and escalations stop, and others see your name. If the job is still broken when the "
+        "acknowledgement expires, notifications resume."
     )
     ack.examples = ["dkron job ack backup", "dkron job ack backup --for 1d --reason 'waiting for a new disk'"]
     ack.add_argument("--for", dest="duration", metavar="DURATION", help="for how long (default: 4h)")
@@ -136,20 +136,22 @@ def add_silence_commands(group: CommandParser, kind: _TargetKind) -> None:
     begin.set_defaults(node=None, channel=None, until_success=None)
     begin.add_argument("--for", dest="duration", metavar="DURATION", help="for how long, such as 2h")
     begin.add_argument(
-        "--until", type=_parse_end_time, metavar="TIME", help="when it ends: 07:00, 2026-11-21T07:30 or RFC 3339"
+        "--until", type=_parse_end_time, metavar="TIME", help="the end, in local time (07:00) or RFC 3339"
     )
-    begin.add_argument("--reason", metavar="TEXT", help="why, for your colleagues")
+    begin.add_argument("--reason", metavar="TEXT", help="a note for your colleagues")
     begin.add_argument("--schedule", metavar="SCHEDULE", help="when each window begins, such as '0 2 * * SUN'")
-    begin.add_argument("--timezone", metavar="ZONE", help="of the schedule (default: servers')")
+    begin.add_argument("--timezone", metavar="ZONE", help="the schedule's time zone (default: the cluster's)")
     if kind == "job":
-        begin.add_argument("--until-success", action=BooleanOptionalAction, help="whether a success ends it")
+        begin.add_argument(
+            "--until-success", action=BooleanOptionalAction, help="end the silence when the job succeeds"
+        )
         add_repeatable(begin, "--node", "NODE", "only failures on this node")
     if kind != "channel":
         add_repeatable(begin, "--channel", "CHANNEL", "only to this channel")
     end = group.add_command("unsilence", end_silences, f"end the silences of {kind}s")
     end.details = (
-        "Write the names and patterns as you did to silence them. Maintenance windows stay: `dkron silence delete` "
-        "ends those."
+        "Write the names and patterns as you did to silence them. Maintenance windows and acknowledgements stay: "
+        "`dkron silence delete` ends those. Exits with 3 if there is no such silence."
     )
     for command in (begin, end):
         command.set_defaults(kind=kind)

@@ -16,17 +16,17 @@ if TYPE_CHECKING:
 
 _HELP_DETAILS: Final = """\
 A role covers all jobs, or those that meet every condition: --job, --owner and
---metadata. In these and the other values, * stands for any text.
+--metadata. All values may contain the wildcard `*`.
 
 The jobs of an editor may be limited by --executor, --user and --tag.
 
-Channels and concurrency groups that are named like a role's jobs belong to its
-team. Jobs may use those of their team and those of no team, unless --channel
-or --concurrency-group names others."""
+A channel or concurrency group belongs to a team if its name matches the --job
+pattern of the team's role. By default, jobs may not use another team's channels
+and groups. --channel and --concurrency-group override this."""
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("role", "manage roles: who may see, run and write which jobs")
+    group = commands.add_group("role", "manage roles (RBAC): who may view, run and edit which jobs")
     group.add_command("list", list_roles, "list the roles")
     show = group.add_command("show", show_role, "show a role")
     create = group.add_command("create", create_role, "create a role")
@@ -35,18 +35,22 @@ def add_commands(commands: CommandParser) -> None:
         "dkron role create team-a --level editor --job 'team-a-*' --user team-a",
         "dkron role create support --level viewer --output",
     ]
-    create.add_argument("--level", required=True, choices=["viewer", "runner", "editor", "admin"])
+    create.add_argument(
+        "--level", required=True, choices=["viewer", "runner", "editor", "admin"], help="the access level"
+    )
     add_repeatable(create, "--job", "JOB", "cover jobs with this name")
     add_repeatable(create, "--owner", "OWNER", "cover jobs of this owner")
     add_pairs(create, "--metadata", "cover jobs with this metadata")
-    create.add_argument("--output", action=BooleanOptionalAction, help="show output (default: all but viewers see it)")
-    add_repeatable(create, "--executor", "EXECUTOR", "jobs may use this one")
+    create.add_argument(
+        "--output", action=BooleanOptionalAction, help="allow reading run output (default: yes, except for viewers)"
+    )
+    add_repeatable(create, "--executor", "EXECUTOR", "an executor that jobs may use")
     add_repeatable(create, "--user", "USER", "jobs may run as this user")
     add_pairs(create, "--tag", "jobs must have this tag, so that they only run on certain nodes")
-    add_repeatable(create, "--channel", "CHANNEL", "jobs may notify this one")
-    add_repeatable(create, "--concurrency-group", "GROUP", "jobs may name this one")
+    add_repeatable(create, "--channel", "CHANNEL", "a channel that jobs may notify")
+    add_repeatable(create, "--concurrency-group", "GROUP", "a concurrency group that jobs may use")
     add_repeatable(create, "--group", "GROUP", "members of this group of the identity provider have the role")
-    create.add_argument("--description", default="", metavar="TEXT")
+    create.add_argument("--description", default="", metavar="TEXT", help="what the role is for")
     add_flag(create, "--replace", "replace the role if it exists")
     delete = group.add_command("delete", delete_role, "delete a role that no token has")
     for command in (show, create, delete):

@@ -34,18 +34,18 @@ _PERMISSION_LABELS: Final = {
 
 
 def add_commands(commands: CommandParser) -> None:
-    commands.add_command("whoami", whoami, "show who the server takes you for, and what you may do")
-    group = commands.add_group("session", "manage the sessions of people who have signed in")
+    commands.add_command("whoami", whoami, "show your identity, roles and permissions")
+    group = commands.add_group("session", "manage single sign-on sessions")
     group.add_command("list", list_sessions, "list who has signed in at the identity provider")
-    end = group.add_command("end", end_session, "end a session, or everything of a person")
+    end = group.add_command("end", end_session, "end a session, or revoke all access of a user")
     end.details = (
-        "--person is for somebody who leaves. It ends their sessions and signed links, and revokes the token of their "
-        "name. They can sign in again for as long as the identity provider or the proxy lets them."
+        "Use --person to offboard a user. It ends their sessions and signed links, and revokes the token that has "
+        "their name. They can sign in again for as long as the identity provider or the proxy lets them."
     )
     end.examples = ["dkron session end 3f9a1c0b77de", "dkron session end --person anna"]
     target = end.add_mutually_exclusive_group(required=True)
     target.add_argument("session", metavar="ID", nargs="?", help="the id that `dkron session list` shows")
-    target.add_argument("--person", metavar="NAME", help="end the sessions, the links and the token of this name")
+    target.add_argument("--person", metavar="NAME", help="revoke this user's sessions, links and token")
 
 
 def whoami(context: CommandContext, _arguments: Namespace) -> None:

@@ -19,22 +19,20 @@ _MAX_LISTED_JOBS: Final = 10
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("token", "manage tokens of the API")
+    group = commands.add_group("token", "manage API tokens")
     group.add_command("list", list_tokens, "list the tokens, and when they were last used")
-    create = group.add_command("create", create_token, "make a token with some roles")
+    create = group.add_command("create", create_token, "create an API token")
     create.details = "Prints the token, which is shown only once. Changes are recorded under its name."
     create.examples = [
         "dkron token create ci --role runner --expires-in 90d",
         "dkron token create anna --role team-a --role viewer > anna.token",
     ]
-    add_repeatable(create, "--role", "ROLE", "a role that it has", required=True)
+    add_repeatable(create, "--role", "ROLE", "a role to give the token", required=True)
     expiry = create.add_mutually_exclusive_group()
-    expiry.add_argument("--expires-in", default="", metavar="DURATION", help="how long it works, such as 90d")
-    add_time(expiry, "--expires-at", f"until when it works: {TIME_FORMATS_HELP}")
+    expiry.add_argument("--expires-in", default="", metavar="DURATION", help="the token's lifetime, such as 90d")
+    add_time(expiry, "--expires-at", f"the expiry time: {TIME_FORMATS_HELP}")
     revoke = group.add_command("revoke", revoke_token, "revoke a token at once")
-    revoke.details = (
-        "Its signed links end with it. The command lists them, and what else the token's holder may still have."
-    )
+    revoke.details = "The token's signed links stop working too. Lists them, and any access that its holder may keep."
     for command in (create, revoke):
         command.add_argument("token", metavar="NAME")
 

@@ -7,7 +7,7 @@ from difflib import get_close_matches
 from typing import Final
 
 _ADVICE: Final = {
-    "acl": """roles and tokens take its place (docs/security.md):
+    "acl": """roles and tokens take its place (docs/guides/teams.md):
   acl policy apply              dkron import acl FILE, or dkron role create
   acl policy list|info|delete   dkron role list|show|delete
   acl token create              dkron token create NAME --role ROLE
@@ -34,6 +34,45 @@ _ADVICE: Final = {
     "ui|dashboard": "every server has the dashboard, at the address that `dkron status` shows",
 }
 """Advice by the words after `dkron`. That for an existing command is given for words that it doesn't know."""
+COMMANDS_BY_PAGE: Final = {
+    "start/first-job": "job",
+    "guides/run-a-script": "job create|job edit",
+    "guides/schedule": "schedule|calendar|job next",
+    "guides/retries-and-overlap": "group",
+    "guides/chains": "job graph",
+    "guides/triggers": "trigger|link|job run|job trigger|job rerun",
+    "guides/backfill": "backfill|job backfill",
+    "guides/jobs-in-git": "apply|job apply|job export|job schema",
+    "guides/preview-changes": "whatif",
+    "guides/external-jobs": "record|job ping",
+    "guides/alerts": "channel|channel set|notification",
+    "guides/silences": "silence|job silence|job ack|node silence|channel silence",
+    "guides/secrets": "secret|secret set",
+    "guides/teams": "role|role create|token|token create",
+    "guides/single-sign-on": "session",
+    "guides/systemd": "service|service install",
+    "guides/high-availability": "cluster|cluster join-command|drill",
+    "guides/recover": "cluster recover|cluster remove",
+    "guides/maintenance": "node|node drain|pause|keyring",
+    "guides/back-up": "backup|restore",
+    "guides/upgrade": "replay",
+    "guides/standby": "standby|standby promote",
+    "guides/troubleshoot-jobs": "execution|job explain",
+    "guides/troubleshoot-cluster": "status",
+    "guides/from-cron": "import crontab",
+    "guides/from-systemd": "import systemd",
+    "guides/from-kubernetes": "import kubernetes",
+    "guides/from-dkron": "import dkron",
+    "guides/from-dsari": "import dsari|config",
+    "guides/from-nrpe": "import nrpe",
+    "reference/imports": "import",
+    "reference/dkron-compatibility": "import acl",
+    "reference/schedules": "schedule preview|calendar set",
+    "reference/shadows": "compare|cut-over|give-back|job shadow",
+    "reference/executors": "executor",
+    "reference/settings": "agent",
+}
+"""The pages of the manual, each with the commands whose help names it."""
 _SYNONYMS: Final = (
     "list ls get ps list-peers",
     "show get describe inspect info view cat status",
@@ -69,6 +108,12 @@ _DESTRUCTIVE_WORDS: Final = {
     *("restore", "recover", "promote", "uninstall", "--delete", "--prune", "--force", "--overwrite", "--forget"),
 }
 """A similar spelling is not enough to suggest one of these."""
+
+
+def find_page(command: str) -> str:
+    """Return the path below docs/ of the page that explains a command such as `dkron job run`, or an empty string."""
+    words = command.removeprefix("dkron ")
+    return next((f"{page}.md" for page, names in COMMANDS_BY_PAGE.items() if words in names.split("|")), "")
 
 
 def find_advice(command: str) -> str:

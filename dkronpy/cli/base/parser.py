@@ -29,7 +29,7 @@ EXIT_CODES_HELP: Final = """exit codes:
   1  the server rejected the request, or failed
   2  the command line or a file is invalid
   3  no such job, execution or member
-  4  no server answers, or the cluster has no leader or store
+  4  no server responds, or the cluster has no leader or store
   5  job run, job trigger with --wait or --follow: the run did not succeed;
      with --follow, a command that failed gives its own exit code"""
 
@@ -118,6 +118,8 @@ class CommandParser(argparse.ArgumentParser):
             self._is_intermixing = False
 
     def format_help(self) -> str:
+        from dkronpy.cli.base import hints
+
         formatter = self._get_formatter()
         formatter.add_usage(self.usage, self._actions, self._mutually_exclusive_groups)
         lines = [f"{self.summary[:1].upper()}{self.summary[1:]}.", "", *self.details.splitlines()]
@@ -134,6 +136,8 @@ class CommandParser(argparse.ArgumentParser):
             formatter.end_section()
         if self.examples:
             formatter.add_text("\n  ".join(["examples:", *self.examples]))
+        if page := hints.find_page(self.prog):
+            formatter.add_text(f"See docs/{page} in the manual.")
         formatter.add_text(self.epilog)
         return formatter.format_help()
 
@@ -171,8 +175,8 @@ def global_options() -> CommandParser:
     for option, metavar, summary, default in (
         ("--api", "URL", "the server's address", "$DKRON_API_URL, or http://127.0.0.1:8080"),
         ("--ca-file", "FILE", "the CA to trust for https", "$DKRON_API_CA_FILE, or the system's"),
-        ("--cert-file", "FILE", "your certificate, if the server wants one", "$DKRON_API_CERT_FILE"),
-        ("--key-file", "FILE", "its private key, unless it is in the same file", "$DKRON_API_KEY_FILE"),
+        ("--cert-file", "FILE", "your client certificate, for mutual TLS", "$DKRON_API_CERT_FILE"),
+        ("--key-file", "FILE", "the private key, if it is not in --cert-file", "$DKRON_API_KEY_FILE"),
     ):
         group.add_argument(option, metavar=metavar, help=f"{summary} (default: {default})")
     format_help = "the output format (default: pretty on a terminal, else tabular)"
@@ -202,7 +206,9 @@ def add_count(command: argparse._ActionsContainer, option: str, metavar: str, he
     command.add_argument(option, metavar=metavar, type=parse_count, help=help, **settings)
 
 
-def add_repeatable(command: argparse._ActionsContainer, option: str, metavar: str, help: str, **settings: Any) -> None:
+def add_repeatable(
+    command: argparse._ActionsContainer, option: str, metavar: str | None, help: str, **settings: Any
+) -> None:
     command.add_argument(option, metavar=metavar, action="append", help=f"{help}; repeatable", **settings)
 
 
@@ -213,8 +219,8 @@ def add_pairs(command: argparse._ActionsContainer, option: str, help: str, metav
 
 def add_escalation_options(command: argparse._ActionsContainer) -> None:
     """Add the options that say which channels are notified if nobody acknowledges a failure."""
-    add_repeatable(command, "--escalate-to", "CHANNEL", "who is told if nobody acknowledges a failure")
-    command.add_argument("--escalate-after", metavar="DURATION", help="how long after the message (default: 30m)")
+    add_repeatable(command, "--escalate-to", "CHANNEL", "the channel to notify if nobody acknowledges a failure")
+    command.add_argument("--escalate-after", metavar="DURATION", help="the delay before escalating (default: 30m)")
 
 
 def argument_type(parse: Callable[[str], _T]) -> Callable[[str], _T]:

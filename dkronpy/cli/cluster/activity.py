@@ -29,8 +29,11 @@ _FOLLOW_OVERLAP_NS: Final = 10 * SECOND
 
 
 def add_commands(commands: CommandParser) -> None:
-    command = commands.add_command("activity", list_activity, "show who did or tried what, newest first")
-    command.details = "Runs, links, pings and backfills have the name of their job."
+    command = commands.add_command("activity", list_activity, "show the audit log, newest first")
+    command.details = (
+        "To find runs, links, pings or backfills, pass their job's name to --name. A CSV export has one row for each "
+        "changed value, and puts ' before anything that a spreadsheet could read as a formula."
+    )
     command.examples = [
         "dkron activity --since 1d --by anna",
         "dkron activity --refused",
@@ -50,19 +53,19 @@ def add_commands(commands: CommandParser) -> None:
         summary = f"{about}, one of: {', '.join(names)}"
         command.add_argument(option, metavar=option[2:].upper(), choices=names, help=summary)
     command.add_argument("--name", metavar="NAME", help="only objects with this name")
-    add_flag(command, "--refused", "only what was refused")
+    add_flag(command, "--refused", "only denied requests")
     mode = command.add_mutually_exclusive_group()
-    add_flag(mode, "--values", "show each old and new value on a line, also those of jobs")
+    add_flag(mode, "--values", "show the old and new value of each changed field")
     mode.add_argument(
         "--export",
         choices=["csv", "jsonl"],
-        help="write all acts with their old and new values, as CSV or as one line of JSON each",
+        help="export all events with their old and new values, as CSV or JSON Lines",
     )
     mode.add_argument(
         "-f",
         "--follow",
         action="store_true",
-        help="show the newest last, and new ones as they come; as JSON, each is one line",
+        help="keep printing new events, oldest first; JSON has one event per line",
     )
     add_count(command, "--limit", "N", f"how many; 0 means all (default: {_DEFAULT_EVENT_LIMIT}, or all with --export)")
 

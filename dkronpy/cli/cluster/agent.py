@@ -22,7 +22,7 @@ running. A second TERM stops it at once."""
 
 
 def add_commands(commands: CommandParser) -> None:
-    summary = "run a node; with --server it is also a server"
+    summary = "start a node that runs jobs; with --server it also schedules them"
     # The record of each release lists the argument under this name.
     add_agent_command(commands, "agent", run_agent, summary, _describe_command, dest="agent_arguments")
 

@@ -33,14 +33,14 @@ Takes the options of `dkron agent` that locate the store and the history. Its
 environment variables and configuration file (--config) apply too.
 """
 _BACKUP_DETAILS: Final = f"""{_HELP_DETAILS}
-The servers can keep running: the backup is a consistent snapshot. Only its
-owner can read FILE."""
+The servers can keep running: the backup is a consistent snapshot. FILE is
+readable only by its owner."""
 _RESTORE_DETAILS: Final = f"""{_HELP_DETAILS}
 Checks the file before it writes anything. The store and the history must be
 empty; --overwrite empties them first.
 
-To try out a backup, use --paused: until `dkron unpause`, the servers start
-nothing that the backup holds or that comes due, and send no notifications."""
+To try out a backup, use --paused: until `dkron unpause`, the servers start no
+queued or scheduled runs, and send no notifications."""
 _OVERWRITE_FLAG: Final = "--overwrite"
 _PAUSED_FLAG: Final = "--paused"
 

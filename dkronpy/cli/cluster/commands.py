@@ -43,7 +43,7 @@ _MAX_LISTED_SKIPPED_JOBS: Final = 20
 
 def add_commands(commands: CommandParser) -> None:
     status = commands.add_command(
-        "status", show_status, "show the leader, the server's health, and what is paused, silenced or flaps"
+        "status", show_status, "show the leader, the server's health, alarms, pauses, silences and flapping jobs"
     )
     status.details = "Exits with 1 if the server is not healthy, and with 4 if there is no leader."
     status.examples = ["dkron status --api http://10.0.0.1:8080", "dkron status --wait && dkron apply jobs.yml"]
@@ -54,22 +54,23 @@ def add_commands(commands: CommandParser) -> None:
     peers = raft.add_command(
         "list-peers", list_peers, "list the servers that elect the leader, as seen by the server of --api"
     )
-    peers.details = "With --rpc-addr, as seen by that server, and in Dkron's columns."
-    remove = raft.add_command(
-        "remove-peer", remove_peer, "remove a server that is gone for good, as dkron cluster remove does"
-    )
+    peers.details = "With --rpc-addr, shows that server's view, with the same columns as Dkron."
+    remove = raft.add_command("remove-peer", remove_peer, "remove a dead server permanently, like dkron cluster remove")
     remove.examples = ["dkron raft remove-peer --peer-id n3"]
     remove.add_argument("--peer-id", metavar="NAME", required=True, help="the server's node name")
     for command in (raft, peers, remove):
         add_rpc_addr_option(command, "a server of the cluster, by its RPC address")
     leave = commands.add_command("leave", leave_cluster, "make a node leave the cluster and stop")
-    leave.details = "Its jobs keep running until they end."
+    leave.details = (
+        "The node's runs continue until they end. Even with --rpc-addr (default port: 6868), the request goes to a "
+        "server's API. Without a local server, an API address or a token, that is port 8080 of the same host."
+    )
     leave.examples = ["dkron leave", "dkron leave --node n2", "dkron leave --rpc-addr 10.0.0.2:6868"]
     target = leave.add_mutually_exclusive_group()
     target.add_argument("--node", metavar="NAME", help="the node to stop (default: the server of --api)")
     add_rpc_addr_option(target, "the node to stop, by its RPC address")
     pause = commands.add_command("pause", pause_scheduling, "pause all scheduling in the cluster")
-    pause.details = "Runs in flight continue. Fires during the pause are recorded as skipped."
+    pause.details = "Runs in flight continue. Runs that are due during the pause are recorded as skipped."
     pause.examples = ["dkron pause 'moving the database'"]
     pause.add_argument("reason", metavar="REASON", nargs="?", default="")
     commands.add_command("unpause", unpause_scheduling, "resume scheduling")

@@ -24,21 +24,24 @@ _UNREACHABLE_TIMEOUT_SECONDS: Final = 90.0
 _MAX_LISTED_JOBS: Final = 5
 _RECOVERY_HINT: Final = "A frozen or killed agent comes back by itself."
 _HELP_DETAILS: Final = """\
-Says what it will do, and asks first. Only the leader's agent is hit, and it
-comes back without you. A temporary job fires every second meanwhile.
+Asks for confirmation first. Only the leader's agent process is affected, and it
+comes back automatically. A temporary job runs every second during the test.
+If no supervisor restarts the agent, the drill starts it in the background.
 
-Prints how long nothing started, and which fires of all jobs were late, missed
-or run twice. Exits with 1 if one was missed or run twice, or if the agent is
+Prints how long the failover took, and which runs were late, missed or
+duplicated. Exits with 1 if a run was missed or duplicated, or if the agent is
 not back after a minute."""
 
 
 def add_commands(commands: CommandParser) -> None:
-    drill = commands.add_command("drill", run_drill, "kill or freeze the leader, and show what that does to the jobs")
+    drill = commands.add_command("drill", run_drill, "test failover by killing or freezing the leader")
     drill.details = _HELP_DETAILS
     drill.examples = ["dkron drill", "dkron drill freeze --for 20s", "dkron drill kill --yes --format json"]
-    drill.add_argument("fault", nargs="?", choices=("kill", "freeze"), default="kill", help="default: kill")
-    drill.add_argument("--for", dest="duration", metavar="DURATION", help="how long to freeze it (default: 10s)")
-    add_flag(drill, "--yes", "don't ask")
+    drill.add_argument("fault", nargs="?", choices=("kill", "freeze"), default="kill", help="kill (default) or freeze")
+    drill.add_argument(
+        "--for", dest="duration", metavar="DURATION", help="how long to freeze it, up to 30s (default: 10s)"
+    )
+    add_flag(drill, "--yes", "skip the confirmation")
 
 
 def run_drill(context: CommandContext, arguments: Namespace) -> ExitCode:

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 
 _HELP_SUMMARY: Final = "serve the metrics of jobs from a history to Prometheus"
 _HELP_DETAILS: Final = """\
-Use this to scrape the history instead of the servers.
+Use this to scrape the history instead of the servers. It has no metrics of
+running jobs, and lags by up to 30s, or an hour or more with `--history store`.
 
 Also takes --metrics-dsari-names and the options of `dkron agent` that locate
 the history (--history, --data-dir, --backend, …). Environment variables and the
@@ -52,7 +53,7 @@ def _add_own_options(parser: CommandParser) -> None:
     add_flag(
         parser,
         "--no-running",
-        "changes nothing: a history has no runs in flight. For scripts that pass it to dsari's exporter",
+        "ignored; accepted for compatibility with dsari's exporter",
     )
     add_flag(parser, "--dump", "print the metrics once and exit")
 

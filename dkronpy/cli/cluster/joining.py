@@ -25,30 +25,33 @@ if TYPE_CHECKING:
 
 _UNTAGGED_CHOICES: Final = ("one", "all")
 _CHOICE_EXPLANATIONS: Final = (
-    "one: each runs once, on any one server (they get the tag dkron_server=true:1)",
-    "all: each runs on every node, so once more for each new node",
+    "`one` runs each job on a single server, by adding the tag dkron_server=true:1.",
+    "`all` keeps running each job on every node, including new nodes.",
 )
 _MAX_LISTED_JOBS: Final = 20
 
 
 def add_commands_to(cluster: CommandParser) -> None:
-    join = cluster.add_command("join-command", print_join_command, "print the line that starts another server")
+    join = cluster.add_command("join-command", print_join_command, "print the command that adds a node")
     join.details = (
-        "Run it on the new machine. It holds a join token or the cluster's key, so keep it secret. What else the "
-        "new node needs is printed to standard error.\n"
+        "Run the printed command on the new machine. It contains a join token or the cluster's key, so keep it "
+        "secret. Anything else that the new node needs is listed on standard error.\n"
+        "A join token works for any number of machines, until it expires, you revoke it with `dkron token revoke`, or "
+        "the current key is removed. On shared machines, pass it in DKRON_JOIN_TOKEN.\n"
+        "If the cluster only listens on loopback, the command starts a node on the same machine.\n"
         "Jobs without tags run on every node. If the cluster has one node and such jobs, you are asked where they "
         "should run; without a terminal, --untagged is required."
     )
     join.examples = ["dkron cluster join-command", "dkron cluster join-command --agent --untagged one"]
-    add_flag(join, "--agent", "for a node that only runs jobs")
+    add_flag(join, "--agent", "add a node that only runs jobs, instead of a server")
     join.add_argument(
         "--service",
         action=BooleanOptionalAction,
-        help="print dkron service install with a join token, not dkron agent with the key (default: if that "
-        "command has installed the server)",
+        help="print `dkron service install` with a join token instead of `dkron agent` with the key "
+        "(default: the way the server was set up)",
     )
     join.add_argument(
-        "--ttl", default="", metavar="DURATION", help="how long the token works (default: 1h); implies --service"
+        "--ttl", default="", metavar="DURATION", help="the token's lifetime, up to 7d (default: 1h); implies --service"
     )
     join.add_argument(
         "--untagged", choices=_UNTAGGED_CHOICES, help="where jobs without tags run, as in dkron cluster untagged"
@@ -57,7 +60,7 @@ def add_commands_to(cluster: CommandParser) -> None:
         "untagged", choose_for_untagged, "choose where jobs without tags run when a cluster of one node grows"
     )
     untagged.details = "\n".join(
-        ("Without a choice, lists these jobs. Either choice ends the alarm about them.", *_CHOICE_EXPLANATIONS)
+        ("Without a choice, lists these jobs. Either choice clears the alarm `untagged`.", *_CHOICE_EXPLANATIONS)
     )
     untagged.examples = [
         "dkron cluster untagged one",

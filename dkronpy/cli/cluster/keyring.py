@@ -26,7 +26,7 @@ _UNREACHED_NODE_ADVICE: Final = {
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("keyring", "change the cluster's key without downtime")
+    group = commands.add_group("keyring", "rotate the cluster's encryption key without downtime")
     group.add_command("list", list_keys, "list the keys, and how many nodes have and use each")
     for operation, summary, details in (
         (
@@ -34,8 +34,12 @@ def add_commands(commands: CommandParser) -> None:
             "install a key on all nodes",
             "Nodes can then decrypt with it, and keep encrypting with the one in use.",
         ),
-        ("use", "make all nodes encrypt with a key", "It must be installed on all nodes."),
-        ("remove", "remove a key from all nodes", "It must not be in use. A node that still uses it is locked out."),
+        ("use", "make all nodes encrypt with a key", "The key must be installed on all nodes."),
+        (
+            "remove",
+            "remove a key from all nodes",
+            "The key must not be in use. A node that still uses it is locked out.",
+        ),
     ):
         command = group.add_command(operation, change_keys, summary)
         command.details = (

@@ -18,12 +18,12 @@ if TYPE_CHECKING:
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("node", "take nodes out of service, and put them back")
+    group = commands.add_group("node", "list, drain and silence nodes")
     group.add_command("list", list_nodes, "list nodes, and which are drained or reserved")
     drain = group.add_command("drain", drain_node, "stop sending runs to a node")
     drain.details = (
-        "Runs in flight continue, with their retries on that node. Lasts until `dkron node undrain`, even if the node "
-        "restarts. Names the jobs that have no other node."
+        "Runs in flight continue, with their retries on that node. The node stays drained until `dkron node undrain`, "
+        "even if it restarts. The command lists the jobs that have no other node."
     )
     drain.examples = ["dkron node drain n2 --dry-run", "dkron node drain n2"]
     add_flag(drain, "--dry-run", "only say which jobs would have no node, or fewer")

@@ -33,11 +33,11 @@ _DIFFERENCES_LISTING: Final = Listing(
 
 def add_commands(commands: CommandParser) -> None:
     command = commands.add_command(
-        "replay", show_replay, "decide a recorded period again with this release, and show what would differ"
+        "replay", show_replay, "check whether this release would have scheduled past runs differently"
     )
     command.details = (
-        "The test before an upgrade: run the new release's command against the cluster that still has the old\n"
-        "one, or against its backup. It changes nothing. The exit code is 1 if a decision would differ.\n"
+        "Before an upgrade, run this command from the new release against the old cluster or its backup. "
+        "It changes nothing. The exit code is 1 if a decision would differ.\n"
         f"A TIME is {TIME_FORMATS_HELP}."
     )
     command.examples = [
@@ -46,10 +46,10 @@ def add_commands(commands: CommandParser) -> None:
     ]
     command.add_argument("jobs", metavar="JOB", nargs="*", help="only these jobs (default: all)")
     add_time(command, "--from", "the period's start", dest="start", required=True)
-    add_time(command, "--to", "its end (default: now)", dest="end", default="now")
+    add_time(command, "--to", "the period's end (default: now)", dest="end", default="now")
     command.add_argument("--backup", metavar="FILE", type=Path, help="read this backup instead of asking a server")
     command.add_argument(
-        "--timezone", metavar="ZONE", default="", help="the cluster's time zone, which 0.1.0 and old backups don't tell"
+        "--timezone", metavar="ZONE", default="", help="the cluster's time zone, if the server or backup lacks it"
     )
 
 

@@ -22,34 +22,34 @@ if TYPE_CHECKING:
     from dkronpy.cluster.replication.control_socket import RecoveryPlan
 
 _RECOVER_DETAILS: Final = """\
-Run this on one surviving server's machine, as the server's user, while the server runs. It continues alone, and \
-servers that come back or are new join it.
-The command first says what may be lost and which fires may run again. It refuses while other servers answer at \
-their addresses, or if one of them has newer data. Make sure that the others are down: a majority that is only cut \
-off goes on as well, and jobs run twice until they meet."""
+Run this on one surviving server's machine, as the server's user, while the server runs. That server continues alone, \
+and returning or new servers join it.
+The command first says what may be lost and which runs may be repeated. It refuses while other servers respond, or if \
+one of them has newer data. Make sure that the others are down. If they are only partitioned and still have quorum, \
+jobs run twice until the partition heals (split brain)."""
 
 
 def add_commands(commands: CommandParser) -> None:
     cluster = commands.add_group("cluster", "add and remove servers, and recover from their loss")
-    cluster.add_command("status", show_store, "show the servers that keep the store, and how many of them may fail")
+    cluster.add_command("status", show_store, "show the embedded store's members and how many may fail")
     joining.add_commands_to(cluster)
 
     def remove_named_node(context: CommandContext, arguments: Namespace) -> None:
         remove_node(context, context.client, arguments.node)
 
-    remove = cluster.add_command("remove", remove_named_node, "remove a node that is gone for good")
-    remove.details = "A new machine with the name of a dead server takes its place without this."
+    remove = cluster.add_command("remove", remove_named_node, "remove a dead node permanently")
+    remove.details = "You don't need this if a new server replaces the dead one under the same name."
     remove.examples = ["dkron cluster remove n3"]
     remove.add_argument("node", metavar="NODE")
-    recover = cluster.add_command("recover", recover_cluster, "continue without the majority of the servers")
+    recover = cluster.add_command("recover", recover_cluster, "recover from a loss of quorum")
     recover.details = _RECOVER_DETAILS
     recover.examples = ["dkron cluster recover --data-dir /var/lib/dkron"]
     recover.add_argument("--data-dir", metavar="DIR", help="the server's data directory (default: as for dkron agent)")
     recover.add_argument("--config", metavar="FILE", help="the server's configuration file, if it names that directory")
-    recover.add_argument("--snapshot", metavar="FILE", type=Path, help="go back to this file of DATA-DIR/snapshots")
-    add_flag(recover, "--paused", "start no run until dkron unpause, and skip the late fires")
-    add_flag(recover, "--force", "recover although other servers answer, or have newer data")
-    add_flag(recover, "--yes", "do not ask")
+    recover.add_argument("--snapshot", metavar="FILE", type=Path, help="restore this file from DATA-DIR/snapshots")
+    add_flag(recover, "--paused", "start no run until dkron unpause, and skip overdue runs")
+    add_flag(recover, "--force", "recover even if other servers respond or have newer data")
+    add_flag(recover, "--yes", "skip the confirmation")
 
 
 def show_store(context: CommandContext, _arguments: Namespace) -> ExitCode:

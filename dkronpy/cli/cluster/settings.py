@@ -20,7 +20,7 @@ def add_commands(commands: CommandParser) -> None:
     change = group.add_command("set", set_settings, "change the time zone, or the environment variables of all runs")
     change.details = (
         "Variables of a job or a trigger override these. Variables that are not named here stay as they are.\n"
-        "To see first which jobs another time zone moves: dkron whatif --timezone ZONE"
+        "To preview a change of time zone, run `dkron whatif --timezone ZONE`."
     )
     change.examples = [
         "dkron settings set --env HTTPS_PROXY=http://proxy:3128 --unset OLD_PROXY",
@@ -28,7 +28,7 @@ def add_commands(commands: CommandParser) -> None:
     ]
     add_pairs(change, "--env", "set a variable", "NAME=VALUE")
     add_repeatable(change, "--unset", "NAME", "remove a variable", default=[])
-    change.add_argument("--timezone", metavar="ZONE", default="", help="the IANA time zone of jobs that name none")
+    change.add_argument("--timezone", metavar="ZONE", default="", help="the default IANA time zone of jobs")
 
 
 _LISTING = Listing(Column("NAME", "name", keep_whole=True), Column("VALUE", "value"), keys="name value")

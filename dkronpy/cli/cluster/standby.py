@@ -15,23 +15,23 @@ if TYPE_CHECKING:
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("standby", "switch between this cluster and one in another region")
+    group = commands.add_group("standby", "manage failover to a standby cluster")
     status = group.add_command(
-        "status", show_standby, "show whether this cluster schedules or stands by, and whether it could take over"
+        "status", show_standby, "show whether this cluster is active or standby, and ready for failover"
     )
-    status.details = "Exits with 1 if the two clusters don't work together, or if something is missing here."
-    promote = group.add_command("promote", promote_standby, "make this cluster schedule, and the other one stand by")
+    status.details = "Exits with 1 if the clusters are not in sync, or if this cluster lacks something for a failover."
+    promote = group.add_command("promote", promote_standby, "make this cluster active, and the other one the standby")
     promote.details = (
-        "If the other cluster answers, no fire is missed or runs twice. Otherwise the fires since the last copy are "
-        "caught up as after an outage."
+        "If the other cluster is reachable, no run is missed or duplicated. Otherwise, runs that were due since the "
+        "last sync are caught up as after an outage."
     )
     promote.examples = ["dkron standby promote --api https://cron.west.example.com"]
-    add_flag(promote, "--force", "even if the other cluster answers but can't be stopped")
+    add_flag(promote, "--force", "promote even if the other cluster responds but can't be stopped")
     follow = group.add_command(
-        "follow", follow_other, "make this cluster stand by, and replace its jobs with those of the other one"
+        "follow", follow_other, "make this cluster the standby, and overwrite its jobs from the active one"
     )
-    follow.details = "For a cluster that is not a copy of the other. To switch between the two of a pair, use promote."
-    add_flag(follow, "--yes", "do not ask")
+    follow.details = "Use this if the cluster is not yet a replica of the other one. To fail over, use promote."
+    add_flag(follow, "--yes", "skip the confirmation")
 
 
 def show_standby(context: CommandContext, _arguments: Namespace) -> ExitCode:

@@ -27,7 +27,7 @@ _MIN_COLUMN_CHARS: Final = 8
 
 
 def add_commands(commands: CommandParser) -> None:
-    watch = commands.add_command("watch", watch_cluster, "show nodes, running jobs and upcoming fires live")
+    watch = commands.add_command("watch", watch_cluster, "show nodes, running jobs and upcoming runs live")
     watch.details = (
         "Runs until Ctrl-C, and reconnects if the server restarts. Without a terminal, prints once and exits."
     )

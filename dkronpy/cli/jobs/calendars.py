@@ -28,7 +28,7 @@ def add_commands(commands: CommandParser) -> None:
     change = group.add_command("set", set_calendar, "create or change a calendar")
     change.details = (
         "Options that are not given stay as they are. --day and --holiday replace the whole list; --clear empties it. "
-        "To set blackouts, use `dkron apply`. For the forms of a day, see docs/jobs.md."
+        "To set blackouts, use `dkron apply`."
     )
     change.examples = [
         "dkron calendar set company --timezone Europe/Berlin --holiday DE-BY --day 12-24",
@@ -36,13 +36,13 @@ def add_commands(commands: CommandParser) -> None:
     ]
     add_repeatable(change, "--day", "DAY", "a day or a range of days", dest="days")
     add_repeatable(change, "--holiday", "COUNTRY", "the public holidays of DE, DE-BY, …", dest="holidays")
-    change.add_argument("--icalendar", metavar="FILE", help="the events in this file")
-    change.add_argument("--timezone", metavar="ZONE", help="the time zone of the days (default: that of each job)")
+    change.add_argument("--icalendar", metavar="FILE", help="exclude the events in this iCalendar file")
+    change.add_argument("--timezone", metavar="ZONE", help="the time zone of the days (default: each job's zone)")
     change.add_argument(
         "--all-jobs", choices=["true", "false"], help="whether it applies to every job, or only to jobs that name it"
     )
-    change.add_argument("--description", metavar="TEXT")
-    change.add_argument("--clear", action="append", default=[], choices=[*_LIST_FIELDS, "icalendar"], help="repeatable")
+    change.add_argument("--description", metavar="TEXT", help="what the calendar is for")
+    add_repeatable(change, "--clear", None, "empty this field", default=[], choices=[*_LIST_FIELDS, "icalendar"])
     delete = group.add_command("delete", delete_calendar, "delete a calendar that no job uses")
     for command in (show, change, delete):
         command.add_argument("calendar", metavar="CALENDAR")

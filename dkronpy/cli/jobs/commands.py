@@ -59,37 +59,35 @@ def add_commands(commands: CommandParser) -> None:
     delete.add_argument("names", metavar="JOB", nargs="+")
 
     detach = group.add_command("detach", detach_job, "detach a job from the job directory", aliases=["take"])
-    detach.details = (
-        "You can then change and delete it. While the directory defines it too, its server reports a conflict."
-    )
+    detach.details = "You can then change or delete the job. The server reports a conflict while --job-dir defines it."
     detach.add_argument("name", metavar="JOB")
 
-    for verb, summary in (("enable", "let jobs run by their schedules"), ("disable", "stop the schedules of jobs")):
+    for verb, summary in (("enable", "let jobs run on their schedules"), ("disable", "stop scheduling jobs")):
         switch = group.add_command(verb, set_disabled, summary)
         switch.set_defaults(disabled=verb == "disable")
         switch.add_argument("names", metavar="JOB", nargs="+")
 
-    kill = group.add_command("kill", kill_job, "end a job's running and queued executions; its schedule goes on")
+    kill = group.add_command("kill", kill_job, "kill a job's running and queued executions, but keep its schedule")
     kill.add_argument("name", metavar="JOB")
 
     toggle = group.add_command("toggle", toggle_job, "disable an enabled job, or enable a disabled one")
     toggle.add_argument("name", metavar="JOB")
 
-    upcoming = group.add_command("next", list_next_fires, "show the next fires of a job, in its time zone")
+    upcoming = group.add_command("next", list_next_fires, "show the next run times of a job, in its time zone")
     upcoming.examples = ["dkron job next backup --count 20"]
     upcoming.add_argument("name", metavar="JOB")
     add_count(upcoming, "--count", "N", "how many", default=5)
 
     explain = group.add_command(
-        "explain", explain_job, "explain why a job ran, did not run, ran late or will run, and who was told"
+        "explain", explain_job, "explain why a job ran, did not run, ran late or will run, and who was notified"
     )
     explain.examples = ["dkron job explain backup", "dkron job explain backup --at 2026-11-20T02:30"]
     explain.add_argument("name", metavar="JOB")
     add_time(
         explain,
         "--at",
-        "RFC 3339, local time, 2h for two hours ago, +2h for in two hours "
-        "(default: the next fire, and who was told of the newest failure)",
+        "RFC 3339, local time, 2h for two hours ago, +2h for in two hours (default: the next run, and who was "
+        "notified of the last failure)",
     )
 
 
@@ -107,9 +105,9 @@ def _add_list_command(group: CommandParser) -> None:
         help="only jobs whose newest run had this result",
     )
     listing.add_argument("--disabled", choices=["true", "false"], help="only disabled, or only enabled jobs")
-    listing.add_argument("--shadow", choices=["true", "false"], help="only shadows, or only other jobs")
-    add_pairs(listing, "--tag", "only with this tag")
-    add_pairs(listing, "--metadata", "only with this metadata")
+    listing.add_argument("--shadow", choices=["true", "false"], help="only shadow jobs, or only normal jobs")
+    add_pairs(listing, "--tag", "only jobs with this tag")
+    add_pairs(listing, "--metadata", "only jobs with this metadata")
     listing.add_argument("--sort", metavar="FIELD", help="sort by name, next, last_error, error_count, …")
     add_flag(listing, "--reverse", "reverse the order")
 

@@ -20,7 +20,7 @@ _HELP_DETAILS = "The default DIR is dsari's: $DSARI_HOME/etc, ~/.dsari/etc, /usr
 def add_commands(commands: CommandParser) -> None:
     group = commands.add_group("config", "check or show a job directory (a configuration directory of dsari)")
     check = group.add_command("check", check_config, "check a job directory, as a server with --job-dir does")
-    check.details = f"{_HELP_DETAILS}\nReports every problem with its place, and warns of unknown keys."
+    check.details = f"{_HELP_DETAILS}\nReports every problem with its location, and warns of unknown keys."
     check.examples = ["dkron config check /etc/dsari --strict"]
     add_flag(check, "--strict", "treat warnings as errors")
     dump = group.add_command("dump", dump_config, "show the jobs that a directory defines")

@@ -50,19 +50,20 @@ _OPTIONS_BY_FIELD: Final = {
 _PASTED_SCRIPT_PATTERN: Final = re.compile(r"#!(?!.*\bsh\b).+\n")
 """The first line of a text that asks for another interpreter than the one of commands."""
 _HELP_DETAILS: Final = """\
-The command runs as in a crontab, through /bin/sh. A script is read here, stored
-with the job, and run on the node as its #! line says. A job without --schedule
-and --after only runs when you start it.
+The command runs through /bin/sh, as in a crontab. A script is stored with the
+job, and runs with the interpreter in its #! line. Without --schedule or
+--after, the job only runs when you start it. Without --tag, it runs on every
+node. An existing job is never replaced.
 
-A job can run something else than a command: `dkron executor list` shows what, and
-`dkron executor show NAME` the options.
+Executors run other things, such as HTTP requests or containers. See
+`dkron executor list`, and `dkron executor show NAME` for the options.
 
-For a key, a password, a token or a URL, write @FILE, as in --option key=@id_rsa
-or --env DB_PASSWORD=@password.txt. The content of the file becomes a secret of
-the job. @- reads standard input.
+For a key, a password, a token or a URL, write @FILE, as in
+`--option key=@id_rsa` or `--env DB_PASSWORD=@password.txt`. The file's content
+becomes a secret of the job. @- reads standard input.
 
---set sets any other field of docs/jobs.md; write dots for nested fields. For
-several jobs, or to keep them in files, use `dkron apply`."""
+--set sets any field in docs/reference/job-fields.md, as in
+`--set retry.initial=5s`. To keep jobs in files, use `dkron apply`."""
 
 
 def add_commands_to(group: CommandParser) -> None:
@@ -79,33 +80,35 @@ def add_commands_to(group: CommandParser) -> None:
     ]
     create.add_argument("name", metavar="NAME")
     work = create.add_mutually_exclusive_group()
-    work.add_argument("--command", metavar="COMMAND", help="what to run")
+    work.add_argument("--command", metavar="COMMAND", help="the shell command to run")
     work.add_argument("--script", metavar="FILE", help="a script on this machine to run; - reads standard input")
-    create.add_argument("--executor", default="shell", metavar="EXECUTOR", help="what runs it (default: shell)")
+    create.add_argument("--executor", default="shell", metavar="EXECUTOR", help="the executor (default: shell)")
     add_pairs(create, "--option", "an option of the executor", "NAME=VALUE")
     starts = create.add_mutually_exclusive_group()
-    starts.add_argument("--schedule", metavar="SCHEDULE", help="when it runs, such as '0 2 * * *' or '@every 5m'")
+    starts.add_argument("--schedule", metavar="SCHEDULE", help="a cron expression, or an interval like '@every 5m'")
     add_repeatable(starts, "--after", "JOB", "run it after each success of this job")
-    create.add_argument("--timezone", metavar="ZONE", help="of the schedule, such as Europe/Berlin (default: servers')")
+    create.add_argument("--timezone", metavar="ZONE", help="the schedule's time zone (default: the cluster's)")
     add_pairs(create, "--tag", "run it only on nodes with this tag; role=web:1 means on one of them")
     add_pairs(create, "--env", "an environment variable")
     create.add_argument("--env-file", metavar="PATH", help="a file on the node with more variables, as NAME=VALUE")
-    create.add_argument("--timeout", metavar="DURATION", help="end a run that takes longer, such as 10m")
+    create.add_argument("--timeout", metavar="DURATION", help="kill a run after this time, such as 10m")
     create.add_argument(
-        "--fail-if", metavar="CONDITION", help="with the executor sql: fail if its rows are like this, as in 'rows > 0'"
+        "--fail-if", metavar="CONDITION", help="with --executor sql: the condition for failure, such as 'rows > 0'"
     )
-    create.add_argument("--retries", metavar="NUMBER", help="how often to try again after a failure (default: 0)")
-    create.add_argument("--owner", metavar="TEXT", help="who looks after it")
-    add_repeatable(create, "--notify", "CHANNEL", "who is told when it fails and recovers")
+    create.add_argument("--retries", metavar="NUMBER", help="how many times to retry a failed run (default: 0)")
+    create.add_argument("--owner", metavar="TEXT", help="the person or team responsible for the job")
+    add_repeatable(create, "--notify", "CHANNEL", "the channel to notify when the job fails or recovers")
     create.add_argument(
-        "--notify-after", metavar="NUMBER|DURATION", help="only tell after so many failures in a row, or after so long"
+        "--notify-after",
+        metavar="NUMBER|DURATION",
+        help="notify only after this many failures in a row, or this duration",
     )
-    create.add_argument("--level", choices=["normal", "urgent"], help="urgent: also tell while a channel is quiet")
+    create.add_argument("--level", choices=["normal", "urgent"], help="urgent jobs notify even in quiet hours")
     add_escalation_options(create)
-    add_flag(create, "--disabled", "don't run it by its schedule yet", default=None)
+    add_flag(create, "--disabled", "create the job disabled", default=None)
     add_flag(create, "--shadow", "only record when and where it would run, and start nothing", default=None)
     add_pairs(create, "--set", "any other field", "FIELD=VALUE")
-    add_flag(create, "--dry-run", "only check it, and show the job and its next fires")
+    add_flag(create, "--dry-run", "only validate the job, and show its next run times")
 
 
 def create_job(context: CommandContext, arguments: Namespace) -> None:
@@ -147,7 +150,7 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
         raise exists_error from error
     next_run = _describe_next_run(created, arguments.after, preview, context.now)
     if executor is not None and not executor["nodes"]:
-        context.note(f"dkron: warning: no node can run {executor['name']} now: docs/executors.md says what it needs")
+        context.note(f"dkron: warning: no node can run {executor['name']} now: see docs/reference/executors.md")
     shadow = created.get("shadow")
     hint = f"Let it run: dkron job shadow {name} --off" if shadow else _describe_how_to_run(name, parents)
     secrets = "".join(f"{new.option} is in the secret {secret}.\n" for secret, new in files.secrets.items())

@@ -25,18 +25,19 @@ if TYPE_CHECKING:
 _HELP_DETAILS: Final = """\
 Opens the job as YAML in $VISUAL or $EDITOR, else in vi or nano. When you save
 and close the file, the server checks the job. If it has errors, or if someone
-else has changed it in the meantime, the editor opens again and says so.
+else has changed it in the meantime, the editor opens again and says so. An
+empty file cancels the edit.
 
 With options, no editor opens, and all other fields stay as they are."""
 _EDITOR_INSTRUCTIONS: Final = (
     "Save and close this file to change the job. If you leave it unchanged or empty, nothing happens.",
-    "Fields that are not here have their defaults; docs/jobs.md lists them all.",
+    "Fields that are not here have their defaults; docs/reference/job-fields.md lists them all.",
 )
 _SHADOW_REMARK: Final = "The job stays a shadow unless you write `shadow: false`."
 
 
 def add_commands_to(group: CommandParser) -> None:
-    edit = group.add_command("edit", edit_job, "change a job in an editor, or by options", aliases=["update"])
+    edit = group.add_command("edit", edit_job, "change a job in an editor, or with options", aliases=["update"])
     edit.details = _HELP_DETAILS
     edit.examples = [
         "dkron job edit backup",
@@ -48,8 +49,8 @@ def add_commands_to(group: CommandParser) -> None:
     work = edit.add_mutually_exclusive_group()
     work.add_argument("--command", metavar="COMMAND", help="run this command from now on")
     work.add_argument("--script", metavar="FILE", help="run this script from now on; - reads standard input")
-    edit.add_argument("--schedule", metavar="SCHEDULE", help="replaces all its schedules and parents")
-    add_pairs(edit, "--tag", "replaces all its tags")
+    edit.add_argument("--schedule", metavar="SCHEDULE", help="replace all schedules and parents of the job")
+    add_pairs(edit, "--tag", "replace all tags of the job")
     add_pairs(edit, "--set", "any other field, such as timezone or executor_config.timeout", "FIELD=VALUE")
 
     rename = group.add_command("rename", rename_job, "rename a job, with its history, dependents and silences")

@@ -21,9 +21,9 @@ def add_commands(commands: CommandParser) -> None:
     define.details = "Jobs join a group by naming it in concurrency_groups. A group that is not defined allows one run."
     define.examples = ["dkron group set database --max 3"]
     define.add_argument(
-        "--max", type=int, required=True, metavar="NUMBER", help="how many runs can be in flight at once"
+        "--max", type=int, required=True, metavar="NUMBER", help="the maximum number of concurrent runs"
     )
-    define.add_argument("--description", default="", metavar="TEXT")
+    define.add_argument("--description", default="", metavar="TEXT", help="what the group is for")
     delete = group.add_command("delete", undefine_group, "delete a concurrency group; it then allows one run")
     for command in (define, delete):
         command.add_argument("--detach", "--take", action="store_true", help="detach it from the job directory")

@@ -9,12 +9,10 @@ from dkronpy.cli.base.parser import CommandParser, add_flag
 
 
 def add_commands_to(group: CommandParser) -> None:
-    command = group.add_command(
-        "ping", print_ping_url, "print the URL at which a job that runs elsewhere reports its runs"
-    )
+    command = group.add_command("ping", print_ping_url, "print the ping URL to which an external job reports its runs")
     command.details = (
-        "A request to URL reports a success, to URL/start a start, and to URL/fail or URL/EXIT-CODE a failure. It "
-        "needs no token, so keep the URL secret."
+        "Request URL to report a success, URL/start to report a start, and URL/fail or URL/EXIT-CODE to report a "
+        "failure. The URL needs no token, so keep it secret."
     )
     command.examples = ["dkron job ping backup", 'curl -fsS -m 10 --retry 5 "$(dkron job ping backup)"']
     command.add_argument("name", metavar="JOB")

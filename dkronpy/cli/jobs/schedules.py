@@ -47,9 +47,9 @@ def _describe_daylight_saving(fire: Fire) -> str:
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("schedule", "test schedules")
-    preview = group.add_command("preview", preview_schedule, "show when a schedule fires")
-    preview.details = "With several schedules, shows the fires of all of them, as one job would have them."
+    group = commands.add_group("schedule", "test cron expressions and other schedules")
+    preview = group.add_command("preview", preview_schedule, "show the next run times of a schedule")
+    preview.details = "Several schedules are combined, as they would be in one job."
     preview.examples = [
         "dkron schedule preview '30 2 * * MON-FRI' --timezone Europe/Berlin",
         "dkron schedule preview 'H H * * *' --name backup --spread 10m",
@@ -58,9 +58,9 @@ def add_commands(commands: CommandParser) -> None:
     preview.add_argument("schedules", metavar="SCHEDULE", nargs="+")
     preview.add_argument("--timezone", metavar="ZONE", default="", help="an IANA time zone (default: the cluster's)")
     preview.add_argument("--name", metavar="JOB", default="", help="the job's name, from which H, R and ~ are derived")
-    preview.add_argument("--hash", choices=["independent", "dsari"], default="independent", help="how to derive them")
+    preview.add_argument("--hash", choices=["independent", "dsari"], default="independent", help="the hash method")
     preview.add_argument(
-        "--spread", metavar="DURATION", default="0s", help="delay the fires by up to this much, derived from the name"
+        "--spread", metavar="DURATION", default="0s", help="the maximum delay, derived from the job's name"
     )
     add_count(preview, "--count", "N", "how many", default=5)
 

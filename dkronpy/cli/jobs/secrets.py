@@ -12,11 +12,12 @@ from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.base.terminal import format_time
 
 _HELP_DETAILS = """\
-The value is read from standard input, or from a prompt in a terminal. One line
-break at its end is left out. Nobody can read it back.
+The value is read from standard input, or from a prompt in a terminal. One
+trailing newline is removed. The API never returns the value.
 
-Jobs name the secret in their environment, as in env: {PASSWORD: {secret: NAME}}.
-They get a changed value from their next run on."""
+Jobs name the secret in their environment, as in
+`env: {PASSWORD: {secret: NAME}}`. They get a changed value from their next run
+on."""
 
 
 def add_commands(commands: CommandParser) -> None:
@@ -28,7 +29,7 @@ def add_commands(commands: CommandParser) -> None:
         "dkron secret set db-password",
         "dkron secret set deploy-key --description 'for git' < id_ed25519",
     ]
-    change.add_argument("--description", metavar="TEXT")
+    change.add_argument("--description", metavar="TEXT", help="what the secret is for")
     delete = group.add_command("delete", delete_secret, "delete a secret that no job uses")
     for command in (change, delete):
         command.add_argument("secret", metavar="SECRET")

@@ -10,19 +10,19 @@ from dkronpy.cli.base.context import CommandContext, CommandError
 from dkronpy.cli.base.parser import CommandParser, add_flag
 
 _HELP_DETAILS: Final = """\
-The fires of a shadow are recorded with the nodes on which they would have run.
-Nothing starts, and nobody is told. Runs that have begun, or wait, go on.
+A shadow job only records when and where it would have run. It starts nothing
+and notifies nobody. Runs that are already running or queued continue.
 
-This only changes the job here. `dkron cut-over` and `dkron give-back` also stop and
-resume it in its old scheduler, so that no fire runs twice or is missed."""
+This only changes the job here. `dkron cut-over` and `dkron give-back` also stop
+and resume it in its old scheduler, so that no run is duplicated or missed."""
 
 
 def add_commands_to(group: CommandParser) -> None:
-    command = group.add_command("shadow", set_shadows, "make jobs shadows, which start nothing, or let them run")
+    command = group.add_command("shadow", set_shadows, "turn shadow mode on or off for jobs")
     command.details = _HELP_DETAILS
     command.examples = ["dkron job shadow backup", "dkron job shadow backup --off"]
     command.add_argument("names", metavar="JOB", nargs="+")
-    add_flag(command, "--off", "let them run from their next fire on")
+    add_flag(command, "--off", "run the jobs normally from their next scheduled time")
 
 
 def set_shadows(context: CommandContext, arguments: Namespace) -> None:

@@ -15,9 +15,8 @@ if TYPE_CHECKING:
     from dkronpy.util.files.documents import FileDocument
 
 _HELP_DETAILS = """\
-Compares the runs as they are with those after all the changes that you name.
-Files are those of `dkron apply`. Nothing is written, so a viewer's token is
-enough."""
+Compares the upcoming runs with and without your changes. Files have the same
+format as for `dkron apply`. Nothing is written, so a viewer's token is enough."""
 _WEEKDAYS: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _OPTIONS_BY_FIELD: Final = {
     "from": "--from",
@@ -45,13 +44,13 @@ def add_commands(commands: CommandParser) -> None:
     command.add_argument("files", metavar="FILE", nargs="*")
     changes = command.add_argument_group("changes")
     add_repeatable(changes, "--job", "JOB", "the job that gets --schedule or --timezone", default=[])
-    add_repeatable(changes, "--delete", "JOB", "a job that is deleted, or calendar/NAME", default=[])
-    add_repeatable(changes, "--away", "NODE", "a node that is out of service during the period", default=[])
+    add_repeatable(changes, "--delete", "JOB", "simulate deleting this job, or calendar/NAME", default=[])
+    add_repeatable(changes, "--away", "NODE", "simulate an outage of this node during the period", default=[])
     changes.add_argument("--schedule", help="another schedule for --job")
     changes.add_argument("--timezone", metavar="ZONE", help="another zone for --job, or else for all jobs without one")
     period = command.add_argument_group("period (default: the next 31 days)")
-    add_time(period, "--from", "such as 2026-11-21T07:30, or +2d", dest="start")
-    add_time(period, "--to", "such as 2026-11-22, or +90d", dest="end")
+    add_time(period, "--from", "the start of the period, such as 2026-11-21T07:30 or +2d", dest="start")
+    add_time(period, "--to", "the end of the period, such as 2026-11-22 or +90d", dest="end")
     period.add_argument("--on", metavar="DAY", help="one day: a date, a weekday, today or tomorrow")
     add_flag(command, "--markdown", "print Markdown, for a pull request's comment")
 

@@ -23,8 +23,12 @@ if TYPE_CHECKING:
 _MAX_SHOWN_DIFFERENCES: Final = 10
 _MAX_LISTED_JOBS: Final = 5
 _HELP_DETAILS: Final = """\
-Without a job, it lists all shadows and all jobs that have a counterpart, the
-worst first. The exit code is 0 only if all are green. See docs/migration.md."""
+Without JOB, lists all shadow jobs and all jobs that are being migrated, worst
+first. A job is green once both schedulers have agreed for long enough. The exit
+code is 0 only if all jobs are green.
+
+Pass all --log files of a machine at once, or the oldest first. A file may have
+64 MB. If it is gzipped, it may expand to 1 GB."""
 _STATUS_STYLES: Final = {"green": "green", "differs": "red", "unwatched": "yellow", "no counterpart": "yellow"}
 _COUNT_LABELS: Final = {
     "both": "on both sides",
@@ -51,16 +55,16 @@ def add_commands(commands: CommandParser) -> None:
     ]
     command.add_argument("names", metavar="JOB", nargs="*", help="show these jobs with their differences")
     command.add_argument(
-        "--agreed-for", default="", metavar="DURATION", help="how long a green job must have agreed (default: 7d)"
+        "--agreed-for", default="", metavar="DURATION", help="how long both schedulers must agree (default: 7d)"
     )
     action = command.add_mutually_exclusive_group()
     add_flag(action, "--green", "only print the names of the green jobs")
     add_flag(action, "--forget", "end the comparison of these jobs")
     add_repeatable(
-        command, "--log", "FILE", "first read a copy of the old scheduler's records; - is standard input", default=[]
+        command, "--log", "FILE", "first read this log of the old scheduler; - is standard input", default=[]
     )
-    command.add_argument("--node", default="", help="with --log: the node that the records' machine stands for")
-    command.add_argument("--timezone", default="", metavar="ZONE", help="with --log: the zone of its times")
+    command.add_argument("--node", default="", help="with --log: the node that the log came from")
+    command.add_argument("--timezone", default="", metavar="ZONE", help="with --log: the log's time zone")
 
 
 def compare_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:

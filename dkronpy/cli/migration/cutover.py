@@ -22,9 +22,10 @@ if TYPE_CHECKING:
 
 _POLL_INTERVAL_SECONDS: Final = 0.25
 _HELP_DETAILS: Final = """\
-The leader carries out the switch, also if this command or the leader itself
-dies. Each fire runs on one side; one that is due meanwhile may start late.
-Dependent jobs move with their parents. See docs/migration.md."""
+The cluster completes the switch even if this command or the leader dies. Each
+scheduled run happens in only one scheduler, but may start late during the
+switch. Dependent jobs move with their parents. Exits with 1 if a job has not
+moved within --timeout."""
 
 
 class _CutoverDirection(NamedTuple):
@@ -46,10 +47,10 @@ def add_commands(commands: CommandParser) -> None:
     for direction, summary, example in (
         (
             _CUT_OVER,
-            "stop shadows at their old scheduler, and run them here",
+            "disable jobs in their old scheduler, and run them here",
             "dkron cut-over $(dkron compare --green)",
         ),
-        (_ROLL_BACK, "return jobs to their old scheduler, and keep them as shadows", "dkron give-back backup"),
+        (_ROLL_BACK, "roll jobs back to their old scheduler, and keep them as shadows", "dkron give-back backup"),
     ):
         command = commands.add_command(direction.command, run_cutover, summary, aliases=direction.aliases)
         command.details = _HELP_DETAILS
@@ -57,10 +58,10 @@ def add_commands(commands: CommandParser) -> None:
         command.set_defaults(direction=direction)
         command.add_argument("names", metavar="JOB", nargs="+")
         step = command.add_mutually_exclusive_group()
-        add_flag(step, "--by-hand", f"only let the fires wait, while you {direction.verb} the jobs there")
-        add_flag(step, "--done", "end a switch by hand: you have done your part")
-        add_flag(step, "--cancel", "call a switch off: the old scheduler is as it was")
-        add_time(command, "--at", "with --done: when you did it (default: now)")
+        add_flag(step, "--by-hand", f"hold scheduled runs while you {direction.verb} the jobs there")
+        add_flag(step, "--done", "complete a switch that you began with --by-hand")
+        add_flag(step, "--cancel", "cancel a switch; the old scheduler must be in its original state")
+        add_time(command, "--at", "with --done: when you changed the old scheduler (default: now)")
         timeout_help = "how long to wait (default: %(default)s)"
         command.add_argument("--timeout", type=parse_count, default=120, metavar="SECONDS", help=timeout_help)
 

@@ -16,13 +16,14 @@ if TYPE_CHECKING:
     from dkronpy.features.migration.sources.dkron.acl_roles import PolicyRoles
 
 _HELP_DETAILS: Final = """\
-A file has the rules of one policy, which is named after it, or the response of
-GET /v1/acl/policies/NAME. A directory stands for its JSON and YAML files.
+A file contains the rules of one policy (named after the file), or the response
+of GET /v1/acl/policies/NAME. A directory stands for its JSON and YAML files.
 
 A policy becomes one role, or one for each level that it gives to some jobs.
-What a role can't allow without allowing more is left out, and named. Reads and
+Permissions that no role can express exactly are skipped and reported. Reads and
 checks everything before it writes anything. Keeps existing roles that differ,
-unless --replace is given. Tokens can't be imported. See docs/imports.md."""
+unless --replace is given. Tokens can't be imported. A role that the policy no
+longer produces is reported as `gone`, and works until you delete it."""
 Row = dict[str, Any]
 
 
@@ -135,7 +136,8 @@ def _print_report(context: CommandContext, rows: Sequence[Row]) -> None:
 
 
 def _print_token_advice(context: CommandContext, reports: Sequence[tuple[PolicyRoles, Sequence[Row]]]) -> None:
-    """Print the command that creates a token, for each policy whose roles were all imported."""
+    """Print the command that creates a token, for each policy whose roles were all imported. A role that the policy no
+    longer produces is reported as `gone`, and works until you delete it."""
     ready = [result for result, rows in reports if result.roles and all(row["action"] != "kept" for row in rows)]
     if ready:
         context.note("dkron: Dkron's tokens don't work here. Make a new one for each holder of a policy:")

@@ -28,7 +28,7 @@ server of Dkron 2 to 4, or the folder raft in it. FILE is a backup: the JSON
 response of GET /v1/jobs. If the URL requires a token, set DKRON_SOURCE_TOKENS
 to URL=TOKEN."""
 _STORE_LABELS: Final = {
-    "etcd": "etcd 3",
+    "etcd": "etcd 3 (its backend etcdv3)",
     "etcd2": "etcd 2, or etcd 3 with --enable-v2",
     "consul": "Consul",
     "zookeeper": "ZooKeeper",

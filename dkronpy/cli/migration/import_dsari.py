@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _RETENTION_HINT: Final = (
     "These limits are in the jobs' `retention` (--with-history --replace removes them) or in the servers' settings. "
-    "Those of a history in the store are fixed: use a database. See docs/history.md"
+    "A history in the store has fixed limits: use a database. See docs/reference/history.md"
 )
 _HISTORY_KEY_SUFFIXES: Final = (": data_dir", ": database")
 """These suffixes identify warnings about the keys of dsari's configuration that locate its past runs."""
@@ -32,7 +32,7 @@ _WRITING_ACTIONS: Final = ("created", "changed")
 def add_commands(group: CommandParser) -> list[CommandParser]:
     """Add both commands. Return only the command that imports jobs, to which the caller adds the shared options."""
     dsari = group.add_command(
-        "dsari", import_dsari, "import a configuration directory of dsari once, also with all runs"
+        "dsari", import_dsari, "import a configuration directory of dsari, optionally with its history"
     )
     dsari.details = (
         f"{IMPORT_HELP_DETAILS}\n\nTo keep jobs in sync with the files, start the servers with --job-dir instead."
@@ -52,7 +52,7 @@ def add_commands(group: CommandParser) -> list[CommandParser]:
         "--database", metavar="FILE|URL", default="", help="dsari's database, if it isn't where the configuration says"
     )
     _add_timezone(history)
-    add_flag(history, "--allow-loss", "go on even if the history here can't keep everything")
+    add_flag(history, "--allow-loss", "continue even if the history here can't keep everything")
     runs = group.add_command("dsari-history", import_dsari_history, "import the runs that dsari has recorded")
     runs.details = (
         "Import the jobs first, with `dkron import dsari`: runs of unknown jobs are not imported.\n"

@@ -30,10 +30,10 @@ if TYPE_CHECKING:
 
 IMPORT_HELP_DETAILS: Final = """\
 Reads and checks everything before it writes anything. For each job, reports
-what works differently here, what is not imported, and the next fires at
-the source and here. Keeps existing jobs that differ, unless --replace is given.
-Importing again is safe, and never starts a shadow or makes a job one. See
-docs/imports.md."""
+what works differently here, what is not imported, and the next run times in
+both schedulers. Keeps existing jobs that differ, unless --replace is given.
+Importing again is safe, and never turns shadow mode on or off for an existing
+job."""
 
 
 @contextmanager

@@ -41,7 +41,9 @@ def add_commands(group: CommandParser) -> list[CommandParser]:
     systemd.examples = ["dkron import systemd /etc/systemd/system/*.timer --tag node=db1 --dry-run"]
     systemd.add_argument("files", metavar="FILE.timer", nargs="+", type=Path)
     kubernetes = group.add_command("kubernetes", import_kubernetes, "import Kubernetes CronJobs")
-    kubernetes.details = f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. Objects of other kinds are left out."
+    kubernetes.details = (
+        f"{IMPORT_HELP_DETAILS}\n\nFILE can be - for standard input. Objects of other kinds are ignored."
+    )
     kubernetes.examples = ["kubectl get cronjobs -o yaml | dkron import kubernetes - --runtime kubernetes --dry-run"]
     kubernetes.add_argument("files", metavar="FILE", nargs="+")
     kubernetes.add_argument(
@@ -62,7 +64,7 @@ def add_commands(group: CommandParser) -> list[CommandParser]:
         "--concurrency-group",
         default="",
         metavar="NAME",
-        help="run as many of the checks at once as this group allows: one, or what `dkron group set NAME --max N` says",
+        help="the concurrency group of the checks; it allows one run until you use `dkron group set`",
     )
     commands = [crontab, systemd, kubernetes, nrpe]
     for command in commands:
@@ -74,9 +76,9 @@ def add_commands(group: CommandParser) -> list[CommandParser]:
 def _add_crontab_command(group: CommandParser) -> CommandParser:
     crontab = group.add_command("crontab", import_crontab, "import crontabs")
     crontab.details = (
-        f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. FILE can be a directory, such as /etc/cron.d.\n"
+        f"{IMPORT_HELP_DETAILS}\n\nFILE can be a directory, such as /etc/cron.d, or - for standard input.\n"
         "When a crontab has changed, import it again: each line keeps its job, and\n"
-        "the jobs that it no longer has are listed with the command to delete them."
+        "jobs whose lines were removed are listed with the command to delete them."
     )
     crontab.examples = [
         "crontab -l | dkron import crontab - --user $USER --tag node=$(hostname) --dry-run",
@@ -88,7 +90,7 @@ def _add_crontab_command(group: CommandParser) -> CommandParser:
     add_flag(
         crontab,
         "--system",
-        "the lines name users, as in /etc/crontab (default: as the file's place or content says)",
+        "the lines name users, as in /etc/crontab (default: detected from the file's path or content)",
         default=None,
     )
     crontab.add_argument(
@@ -97,8 +99,8 @@ def _add_crontab_command(group: CommandParser) -> CommandParser:
     crontab.add_argument(
         "--cron",
         choices=_CRON_DIALECTS,
-        help="which cron reads it: vixie for Debian's and cronie, or busybox, as on Alpine and OpenWrt "
-        "(default: as the file's place or content says; otherwise ask if it matters)",
+        help="the cron dialect: vixie for Debian's cron and cronie, or busybox, as on Alpine and OpenWrt (default: "
+        "detected from the file's path or content; otherwise ask if it matters)",
     )
     add_repeatable(
         crontab,

@@ -24,7 +24,7 @@ def add_commands(commands: CommandParser) -> None:
             metavar="NAME",
             action="append",
             default=[],
-            help="with --shadow: a node on whose machine the old scheduler runs; repeatable "
+            help="with --shadow: a node where the old scheduler runs; needed again for each import; repeatable "
             "(default: the nodes with the job's tags)",
         )
     import_acl.add_command_to(group)

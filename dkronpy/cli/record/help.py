@@ -10,20 +10,22 @@ from dkronpy.cli.record.command_line import VALUE_OPTIONS, RecordArguments
 
 
 def add_commands(commands: CommandParser) -> None:
-    record = commands.add_command(
-        "record", record_command, "run a command here and record it like a run of the cluster"
-    )
+    record = commands.add_command("record", record_command, "run a command locally and record it as an external job")
     record.details = """\
-The command runs also if no server can be reached: its result is delivered later.
-Output and exit code are those of the command. A job that doesn't exist is
-created. See docs/elsewhere.md."""
+The command runs even if no server can be reached, and its result is delivered
+later. Its output and exit code are passed through. A job that doesn't exist is
+created, and later follows changes of --schedule, --timezone and --grace.
+
+Undelivered runs are kept for 30 days, up to 10,000 runs and 256 MiB, in
+~/.local/state/dkron/record or else /var/tmp/dkron-record-UID. Output that you
+redirect to a file is only recorded if standard error goes there too."""
     record.examples = [
         "dkron record backup -- /opt/backup.sh --all",
         "30 2 * * * dkron record --schedule '30 2 * * *' backup -- /opt/backup.sh   # in a crontab",
     ]
     record.add_argument("job", metavar="JOB", type=_parse_job_name)
     record.add_argument("command", metavar="COMMAND", nargs="+", help="the command and its arguments, after --")
-    record.add_argument("--schedule", metavar="SCHEDULE", help="when the command is due; without a run, it is missed")
+    record.add_argument("--schedule", metavar="SCHEDULE", help="when the command is due, to detect missed runs")
     record.add_argument("--timezone", metavar="ZONE", help="the schedule's time zone (default: this machine's)")
     record.add_argument("--grace", metavar="DURATION", help="how late a run may start (default: 1m)")
 

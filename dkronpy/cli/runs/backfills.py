@@ -17,7 +17,7 @@ _MAX_LISTED_FIRES = 20
 
 
 def add_commands_to(group: CommandParser) -> None:
-    command = group.add_command("backfill", start_backfill, "run past fires of a job, by its current schedule")
+    command = group.add_command("backfill", start_backfill, "run a job for past times of its current schedule")
     command.examples = [
         "dkron job backfill report --from 2026-11-01 --to 2026-11-20 --dry-run",
         "dkron job backfill report --from 7d --policy failed --parallel 4",
@@ -29,10 +29,10 @@ def add_commands_to(group: CommandParser) -> None:
         "--policy",
         choices=["missing", "failed", "all"],
         default="missing",
-        help="missing: fires that did not run (default); failed: also fires whose run failed; all: every fire",
+        help="which scheduled times to run: missing ones (default), failed and missing ones, or all",
     )
     add_count(command, "--parallel", "N", "how many runs at a time", default=1)
-    add_flag(command, "--dry-run", "only list the fires that would run")
+    add_flag(command, "--dry-run", "only list the scheduled times that would run")
 
 
 def add_commands(commands: CommandParser) -> None:

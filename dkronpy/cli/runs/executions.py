@@ -29,8 +29,11 @@ _UUID_PATTERN: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("execution", "show and kill executions", aliases=["run"])
-    group.details = "`dkron run` has the same commands. With any other word, `dkron run JOB` means `dkron job run JOB`."
+    group = commands.add_group("execution", "show run history and output, and kill executions", aliases=["run"])
+    group.details = (
+        "An execution is one attempt of a run on one node. `dkron run` has the same subcommands, and `dkron run JOB` "
+        "is short for `dkron job run JOB`."
+    )
     _add_list_command(group)
 
     for name, run, summary in (
@@ -40,10 +43,10 @@ def add_commands(commands: CommandParser) -> None:
     ):
         command = group.add_command(name, run, summary)
         command.examples = [f"dkron execution {name} 1795246200000000000-1-n1"]
-        command.add_argument("job", metavar="JOB", nargs="?", default="", help="needed if several jobs have this id")
         command.add_argument(
-            "id", metavar="ID", help="the id that `dkron execution list` shows, or the one of the system that ran it"
+            "job", metavar="JOB", nargs="?", default="", help="needed if the ID occurs in several jobs"
         )
+        command.add_argument("id", metavar="ID", help="the id that `dkron execution list` shows, or an external id")
         if name == "output":
             command.add_argument("--follow", "-f", action="store_true", help="continue until the execution ends")
 
@@ -73,7 +76,7 @@ def _add_list_command(group: CommandParser) -> None:
         listing,
         "--run",
         "RUN",
-        "only this run: its GROUP, or the ID of one execution, here or in the system that ran it",
+        "only this run: its GROUP, or the ID or external ID of one execution",
         dest="runs",
         default=[],
     )
@@ -84,8 +87,8 @@ def _add_list_command(group: CommandParser) -> None:
     listing.add_argument(
         "--late", metavar="DURATION", help="only scheduled runs that started at least this long after they were due: 5m"
     )
-    listing.add_argument("--text", metavar="TEXT", help="only if the output contains this text, in the same case")
-    add_flag(listing, "--ignore-case", "find --text in upper and lower case")
+    listing.add_argument("--text", metavar="TEXT", help="only if the output contains this text (case-sensitive)")
+    add_flag(listing, "--ignore-case", "make --text case-insensitive")
     add_pairs(listing, "--tag", "only of jobs with this tag")
     add_count(listing, "--limit", "N", "how many; 0 means all", default=100)
 

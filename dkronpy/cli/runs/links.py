@@ -35,15 +35,15 @@ def add_commands(commands: CommandParser) -> None:
     revoke = group.add_command("revoke", revoke_link, "revoke a link")
     revoke.add_argument("job", metavar="JOB")
     revoke.add_argument("link", metavar="ID", help="the id that `dkron link list` shows")
-    take = group.add_command("take", take_links, "take links over, so that they outlast their owner")
+    take = group.add_command("take", take_links, "take ownership of links, so that they work after their owner leaves")
     take.details = (
-        "For administrators. The links then end with your own access. Their URLs stay the same, so whoever knows them "
-        "can still use them."
+        "Needs the admin role. The links then work until your own access ends. Their URLs stay the same, so whoever "
+        "knows them can still use them."
     )
     take.examples = ["dkron link take deploy 5c1f0e7a9b3d2c48", "dkron link take --owner anna"]
     take.add_argument("job", metavar="JOB", nargs="?")
     take.add_argument("link", metavar="ID", nargs="?", help="the id that `dkron link list` shows")
-    take.add_argument("--owner", metavar="NAME", help="all links of this token or person, or those of JOB")
+    take.add_argument("--owner", metavar="NAME", help="take all links of this token or user (only for JOB, if given)")
 
 
 def create_link(context: CommandContext, arguments: Namespace) -> None:

@@ -40,7 +40,7 @@ def add_commands(commands: CommandParser) -> None:
         report, "--output-start", "BYTES", "how much of the start to show as well, if the output is longer", default=0
     )
     add_flag(report, "--regenerate", "rewrite all pages")
-    add_flag(report, "--gzip", "write .html.gz files, for servers that serve them")
+    add_flag(report, "--gzip", "write .html.gz files, for web servers that support them")
 
 
 def write_report(context: CommandContext, arguments: Namespace) -> None:

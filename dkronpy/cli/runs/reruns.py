@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 
 def add_commands_to(group: CommandParser) -> None:
-    command = group.add_command("rerun", rerun_job, "run a job again for the time of an earlier run")
+    command = group.add_command("rerun", rerun_job, "repeat an earlier run with the same scheduled time")
     command.details = (
         "The job runs as it is defined now, with the scheduled time, parameters and environment of that run, on the "
-        "nodes where it failed. The jobs that depend on it follow for the same time."
+        "nodes where it failed. Dependent jobs then run with the same scheduled time."
     )
     command.examples = ["dkron job rerun backup --follow", "dkron job rerun backup 1795246200000000000 --all-nodes"]
     command.add_argument("name", metavar="JOB")
@@ -29,12 +29,15 @@ def add_commands_to(group: CommandParser) -> None:
         "id",
         metavar="RUN",
         nargs="?",
-        help="the id of a run or of one of its executions (default: the newest failure that has not been made up for)",
+        help=(
+            "the id of a run or of one of its executions (default: the newest failure that no rerun or backfill has "
+            "fixed)"
+        ),
     )
     nodes = command.add_mutually_exclusive_group()
     add_flag(nodes, "--all-nodes", "run on all nodes that the job's tags pick")
     add_repeatable(nodes, "--node", "NODE", "run on this node")
-    add_pairs(command, "--param", "another value for a parameter of the job", "NAME=VALUE")
+    add_pairs(command, "--param", "override a parameter of the job", "NAME=VALUE")
     add_flag(command, "--dry-run", "only say for which time and on which nodes it would run")
     add_start_options(command)
 

@@ -61,7 +61,7 @@ def add_command_to(group: CommandParser) -> None:
     add_time(stats, "--since", "only runs due at this time or later")
     add_time(stats, "--until", "only runs due at this time or earlier")
     add_count(stats, "--limit", "N", "how many runs, newest first; 0 means all", default=10_000)
-    stats.add_argument("--sort", choices=["name", "runs", "failed", "rate", "time"], default="name")
+    stats.add_argument("--sort", choices=["name", "runs", "failed", "rate", "time"], default="name", help="sort order")
 
 
 _SORT_KEYS: Final[dict[str, Callable[[dict[str, Any]], Any]]] = {

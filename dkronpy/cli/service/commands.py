@@ -20,19 +20,19 @@ def add_commands(commands: CommandParser) -> None:
 
 
 def _add_common_options(parser: CommandParser) -> None:
-    add_flag(parser, "--user", "a service of your own user, which needs no root")
+    add_flag(parser, "--user", "use a systemd user service, without root or a sandbox")
     add_flag(parser, "--dry-run", "print the steps, and change nothing")
 
 
 def _describe_install(parser: CommandParser) -> None:
     parser.details = (
-        "Copies this program to /opt/dkron, starts it, and waits until it is healthy. Options of dkron agent, such as "
-        "--server and --tag, and variables such as DKRON_ENCRYPT are stored in /etc/dkron/dkron.yml. What you leave "
-        "out stays as it is."
+        "Copies this program to /opt/dkron, starts it, and waits until it is healthy. Options of dkron agent, such as"
+        " --server and --tag, and variables such as DKRON_ENCRYPT are stored in /etc/dkron/dkron.yml. Settings that "
+        "you omit keep their values."
     )
     parser.examples = ["dkron service install --server", "dkron service install --join-token TOKEN --tag role=web"]
     parser.add_argument("--join-token", metavar="TOKEN", help="from dkron cluster join-command; or $DKRON_JOIN_TOKEN")
-    rights = f"give jobs more rights: {', '.join(DROP_INS)} or none; replaces the earlier choice"
+    rights = f"give jobs more privileges: {', '.join(DROP_INS)} or none; replaces the earlier choice"
     add_repeatable(parser, "--drop-in", "NAME", rights, choices=(*DROP_INS, "none"))
     _add_common_options(parser)
 

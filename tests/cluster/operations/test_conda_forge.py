@@ -68,7 +68,7 @@ def reader(venv: Path) -> Iterator[Reader]:
         yield reader
 
 
-@pytest.mark.parametrize("page", ["README.md", pytest.param("docs/tutorial.md", marks=pytest.mark.needs("etcd"))])
+@pytest.mark.parametrize("page", ["README.md", pytest.param("docs/start/tutorial.md", marks=pytest.mark.needs("etcd"))])
 def test_commands_run_as_typed(page, reader, venv):
     start, *others = typed(ROOT / page)
     reader.type([start, DESCRIBE_AGENT, DESCRIBE, *others], within=500)

@@ -13,13 +13,13 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
-from itertools import product
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from dkronpy import __version__
+from dkronpy.cli.base.hints import COMMANDS_BY_PAGE
 from dkronpy.cli.commands import build_parser
 from dkronpy.cli.runs import logs
 from dkronpy.client import Client, Unreachable, transport
@@ -36,7 +36,7 @@ from tests.support.outside.fake_api import (
 from tests.unit.cli.client.test_client import sse
 from tests.unit.cli.conftest import Dkron, mentions
 
-DOCS = Path(__file__).parents[3] / "docs" / "cli.md"
+DOCS = Path(__file__).parents[3] / "docs"
 
 
 def test_version_prints_two_lines_like_dkron(dkron: Dkron) -> None:
@@ -102,7 +102,7 @@ def test_every_command_has_help(dkron: Dkron) -> None:
         ((), "A cluster-wide cron"),
         (("help",), "A cluster-wide cron"),
         (("job",), "Define, run and watch jobs"),
-        (("help", "job", "next"), "Show the next fires"),
+        (("help", "job", "next"), "Show the next run times"),
         (("help", "agent"), "--server"),
         (("-v",), f"Dkron {__version__}"),
         (("--version",), f"Dkron {__version__}"),
@@ -165,12 +165,17 @@ def paths(parser: argparse.ArgumentParser) -> Iterator[str]:
 
 
 def test_documentation_has_every_command() -> None:
-    named = set[str]()
-    for line in DOCS.read_text().splitlines():
-        for command in re.findall(r"`(dkron [^`]*)`", line.partition(" | ")[0]) if line.startswith("| `dkron") else ():
-            words = re.sub(r"(?<= )[^a-z].*", "", command.replace("\\|", "|")).split()
-            named |= {" ".join(choice) for choice in product(*(word.split("|") for word in words))}
+    named = {
+        *re.findall(r"^Usage: `(dkron(?: [a-z][\w-]*)+)", (DOCS / "reference/commands.md").read_text(), re.MULTILINE)
+    }
     assert named == {*paths(build_parser())}
+
+
+@pytest.mark.parametrize("page", COMMANDS_BY_PAGE)
+def test_the_help_names_a_page_that_exists(dkron: Dkron, page: str) -> None:
+    assert (DOCS / f"{page}.md").is_file()
+    for command in COMMANDS_BY_PAGE[page].split("|"):
+        assert f"See docs/{page}.md" in dkron(*command.split(), "--help").out
 
 
 @pytest.mark.parametrize(
@@ -800,7 +805,7 @@ def test_drain_and_leave_say_what_they_stop(dkron: Dkron, server: FakeServer) ->
 def test_a_run_that_may_have_started_names_its_key(dkron: Dkron, server: FakeServer) -> None:
     server.on("POST", "/v1/jobs/a/run", problem(503, "the store did not answer"))
     failed = dkron("job", "run", "a")
-    option, key = failed.err.split()[-2:]
+    [(option, key)] = re.findall(r"(--idempotency-key) (\S+)$", failed.err, re.MULTILINE)
     assert (failed.code, dkron("job", "run", "a", option, key).code) == (4, 4)
     assert [request.headers["Idempotency-Key"] for request in server.seen("POST")] == [key, key]
     assert dkron("job", "run", "a", option, "ä").code == 2

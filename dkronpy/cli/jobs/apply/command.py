@@ -26,16 +26,17 @@ if TYPE_CHECKING:
 
 _HELP_DETAILS = """\
 Files are YAML or JSON: one job, a list of jobs, or several documents; - reads
-standard input. A directory stands for all .yml, .yaml and .json files in it.
-Documents with kind: group, calendar, channel, role or settings define those.
-A job's script_file names a script by its path from the job's file.
+standard input. A directory stands for all .yml, .yaml and .json files in it. A
+document is a job, unless its `kind` is group, calendar, channel, role or
+settings. The path in `script_file` is relative to the job's file.
 
-Fields that a file leaves out get their defaults, but a shadow stays one. Without
---prune, jobs that no file names stay as they are. If anything is invalid, nothing
-is written. A job that someone else changes in the meantime is not overwritten.
+Fields that a file leaves out get their defaults, but a shadow job stays a
+shadow. Without --prune, jobs that no file names stay as they are. If anything
+is invalid, nothing is written. A job that someone else changes in the meantime
+is not overwritten.
 
-In a job, renamed_from: OLD renames it with its history, and intended: [FIELD]
-turns off the warnings about a field. See docs/git.md."""
+`renamed_from: OLD` renames a job and keeps its history. `intended: [FIELD]`
+turns off the warnings about a field."""
 _OPTIONS_BY_FIELD: Final = {
     "strict": "--strict",
     "applied_set": "--set",
@@ -67,13 +68,15 @@ def _add_apply(commands: CommandParser, name: str, summary: str) -> None:
     ]
     command.add_argument("files", metavar="FILE", nargs="*")
     add_repeatable(command, "-f", "FILE", "the same as FILE", dest="more_files", default=[])
-    add_flag(command, "--dry-run", "only show what would change, also in the next month's runs")
+    add_flag(command, "--dry-run", "only show what would change, including next month's runs")
     add_flag(command, "--check", "only check the files, without a server")
     add_flag(command, "--strict", "treat warnings as errors, and write nothing if there are any")
-    command.add_argument("--set", dest="applied_set", metavar="NAME", help="the set to which these jobs belong")
+    command.add_argument(
+        "--set", dest="applied_set", metavar="NAME", help="a name for this set of jobs, used by --prune"
+    )
     add_flag(command, "--prune", "disable the jobs of the set that no file names any more")
     add_flag(command, "--delete", "with --prune: delete them and their history instead")
-    add_flag(command, "--force", "with --prune: even most of the set, or the parent of a job that stays")
+    add_flag(command, "--force", "allow pruning most of the set, or the parent of a remaining job")
 
 
 def _check_options(arguments: Namespace) -> None:

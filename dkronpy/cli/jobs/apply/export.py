@@ -19,12 +19,13 @@ _SCHEMA_NAME: Final = ".dkron-schema.json"
 
 def add_commands_to(group: CommandParser) -> None:
     export = group.add_command("export", export_jobs, "write jobs as files for dkron apply")
+    export.details = "Secrets, and channels with secrets, are only listed: create them before you apply the files."
     export.examples = ["dkron job export backup", "dkron job export --dir jobs --with-related"]
     export.add_argument("names", metavar="JOB", nargs="*", help="default: all jobs but the pruned ones")
-    export.add_argument("--dir", metavar="DIR", help="write a file for each job there, instead of printing them")
+    export.add_argument("--dir", metavar="DIR", help="write one file per job into this directory")
     add_flag(export, "--force", "overwrite files that differ")
     add_flag(export, "--with-related", "add their parents, groups, calendars and channels, and the settings")
-    add_flag(export, "--with-passwords", "also write what looks like a password in plain text")
+    add_flag(export, "--with-passwords", "include plain-text passwords, instead of masking them or omitting the job")
     schema = group.add_command("schema", print_schema, "print the JSON Schema of the files of dkron apply")
     schema.examples = [f"dkron job schema > jobs/{_SCHEMA_NAME}"]
 

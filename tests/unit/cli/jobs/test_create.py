@@ -87,7 +87,7 @@ def test_an_executor_that_some_nodes_have(dkron: Dkron, server: FakeServer) -> N
     server.on("GET", "/v1/executors/docker", executor())
     result = dkron("job", "create", "a", "--executor", "docker")
     assert mentions(result.out, "Created job a…every node…docker")
-    assert mentions(result.err, "warning:…no node…docker…docs/executors.md")
+    assert mentions(result.err, "warning:…no node…docker…docs/reference/executors.md")
 
 
 def test_options_override_what_a_command_has_by_default(dkron: Dkron, server: FakeServer) -> None:
