@@ -64,7 +64,7 @@ def _options_table(command: CommandParser, listed: Sequence[argparse.Action]) ->
     for group in command._action_groups:
         actions = [action for action in group._group_actions if action in listed and action.nargs != argparse.PARSER]
         if actions and group.title not in ("positional arguments", "options", "global options"):
-            rows.append([f"**{_inline(group.title or '')}**", ""])
+            rows.append([f"__{_inline(group.title or '')}__", ""])
         rows += [
             [f"`{_syntax(action)}`".replace("|", "` or `"), _meaning(action)]
             for action in actions
