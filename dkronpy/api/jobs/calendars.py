@@ -96,7 +96,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
 
     @route("POST /v1/calendar/preview", Permission.SIGN_IN)
     async def preview_calendar(self, request: Request, data: _CalendarBody, count: FireCount) -> ExcludedTimesSchema:
-        """The times of the coming year that any calendar excludes, without creating it."""
+        """Preview the times that an unsaved calendar would exclude in the coming year."""
         return await self._list_times(count, lambda now: parse_calendar(data, now))
 
     async def _list_times(self, count: int, read: Callable[[int], Calendar]) -> ExcludedTimesSchema:

@@ -191,7 +191,7 @@ class JobSearchRoutes(ContextResource, tag="jobs"):
 
     @route("GET /v1/search", Permission.VIEW, documented=("search", "limit"))
     async def search_jobs(self, request: Request, limit: _ResultLimit, filters: JobFilters) -> _SearchResults:
-        """The jobs that fit some words best.
+        """Search for jobs, with the best matches first.
 
         It finds the same jobs as `GET /v1/jobs?search=`. First come the jobs whose name or display name equals the
         text, then the jobs where it begins with the text, then the jobs where it has all the words."""

@@ -49,7 +49,8 @@ class RenameRoutes(ContextResource, tag="jobs"):
     ) -> RenamedSchema:
         """Rename a job, with its history, dependents and silences. Its runs in flight continue.
 
-        Your roles must allow you to write the job under both names, and to edit its dependents."""
+        Your roles must allow you to write the job under both names, and to edit its dependents. The request waits up to
+        10 seconds. If it then responds with 503, the rename still takes place."""
         return RenamedSchema(body.name, name, await rename_job(self._context, request, name, body.name))
 
 

@@ -128,8 +128,8 @@ class JobRoutes(ContextResource, tag="jobs"):
     async def create_job(self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _StoredJob:
         """Create or replace a job. A replaced job keeps its counters and dependents.
 
-        Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named
-        in `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH."""
+        Invalid values that Dkron accepts, such as null for an option, are ignored or corrected, and listed in
+        `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same applies to PUT and PATCH."""
         return await self._put(request, *_decode_job(body), status=201, take=take, run=run)
 
     @_edit_route("PATCH /v1/jobs", replay=_replay_write, documented=["take"])
@@ -156,7 +156,9 @@ class JobRoutes(ContextResource, tag="jobs"):
 
     @_edit_route("PATCH /v1/jobs/{job}", replay=_replay_write)
     async def patch_job(self, request: Request, name: JobName, body: _JobFields, take: TakeFlag) -> _StoredJob:
-        """Merge the body into the job (RFC 7396). null resets a field to its default."""
+        """Merge the body into the job (RFC 7396). null resets a field to its default.
+
+        An object for `executor_config.env` changes single variables, and null removes a variable."""
         return await self._patch(request, name, *_decode_job(body or b"{}"), take=take)
 
     async def _patch(self, request: Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _StoredJob:

@@ -72,7 +72,8 @@ class ChainRoutes(ContextResource, tag="executions"):
     async def get_chain(self, request: Request, name: JobName, id: RunInPath, last_line: LastLineFlag) -> ChainSchema:
         """The chain to which a run belongs: the runs that led to it, and all steps that follow from those.
 
-        Steps that the caller may not see are left out, and don't count for the chain's state."""
+        Steps that the caller may not see are left out, and don't count for the chain's state. The search covers
+        up to 1,000 steps and their newest 20,000 executions."""
         group = parse_run_id(id)
         chain = await RelatedRunReader(self._context).read_chain(name, group)
         self._context.check_not_moving(group, name, *(() if chain is None else chain.steps))

@@ -141,7 +141,7 @@ class PingRoutes(ContextResource, tag="executions"):
     ) -> Annotated[Response, MediaTypes({"text/plain": enum_of("OK")})]:
         """Report the start or the end of a run. Without a `signal`, the run has succeeded. Needs no token.
 
-        rid: Identifies the run, so that pings of overlapping runs are told apart.
+        rid: Identifies the run, which separates overlapping runs and makes repeated pings harmless.
         signal: `start`: a run has started. `fail`: it has failed. A number from 0 to 255: it has ended with this exit
             code. `log`: only add the body to the output.
         body: Output of the run. The last 100,000 bytes are kept.

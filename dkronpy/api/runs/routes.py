@@ -65,7 +65,7 @@ class RunRoutes(ContextResource, tag="executions"):
     async def get_run(
         self, request: Request, name: JobName, id: RunInPath, limit: DeferredLimit, last_line: LastLineFlag
     ) -> RunResultSchema:
-        """How far a run has come, and its executions. Every run is found from the moment it is triggered.
+        """The state of a run, and its executions. A run is available from the moment it is triggered.
 
         An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is reused."""
         group = parse_run_id(id)

@@ -22,11 +22,15 @@ class Blackout(Document, frozen=True, gc=False, omit_defaults=True):
     `schedule`."""
 
     start: Time = None
+    """When a one-off blackout begins."""
     end: Time = None
+    """When jobs may run again. A date needs a time of day."""
     schedule: str = ""
+    """When a recurring blackout begins."""
     duration: Duration = 0
+    """How long a recurring blackout lasts."""
     timezone: Text = ""
-    """An IANA name. Empty: the job's or calendar's zone."""
+    """An IANA time zone. The default is the job's or calendar's zone."""
 
     def check(self) -> None:
         is_one_off = self.start is not None and self.end is not None and not self.schedule and not self.duration
@@ -53,18 +57,22 @@ class Calendar(Document, frozen=True, gc=False, omit_defaults=True):
     """The times that a calendar excludes. Its days are those of `timezone`, or of each job's zone if that is empty."""
 
     description: Text = ""
+    """What the calendar is for."""
     timezone: Text = ""
+    """The IANA time zone of the calendar's days. The default is each job's own zone."""
     all_jobs: bool = False
-    """Whether it applies to every job, or only to those that name it."""
+    """Applies the calendar to every job, instead of only the jobs that name it."""
     days: Annotated[List[_ShortText], Field(max_length=MAX_CALENDAR_DAY_ENTRIES)] = ()
-    """`2026-12-24`, `2026-12-24..2027-01-02`, or `12-25` of every year."""
+    """Excluded days, such as `2026-12-24`, the range `2026-12-24..2027-01-02`, or `12-25` for every year."""
     holidays: Annotated[List[_ShortText], Field(max_length=20)] = ()
-    """Countries, optionally with a region: `DE` or `DE-BY`."""
+    """Countries or regions whose public holidays are excluded, such as `DE` or `DE-BY`. The dates are computed 19 years
+    ahead when you save the calendar, so save it again to get a new release's corrections."""
     holiday_days: Annotated[tuple[str, ...], READ_ONLY] = ()
     """The dates of `holidays`, computed when the calendar is written, so that every server excludes the same days."""
     icalendar: Annotated[str, Field(max_length=MAX_ICALENDAR_CHARS)] = ""
     """The text of an iCalendar file. Jobs do not run during its events."""
     blackouts: Blackouts = ()
+    """Excluded periods, in the same format as a job's `blackouts`."""
 
 
 def calendar_document(name: str, calendar: Calendar) -> dict[str, Any]:

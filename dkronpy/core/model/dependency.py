@@ -36,7 +36,7 @@ class RequiredParents(StrEnum):
     """Whether a run needs all of the job's parents, or just one."""
 
     ALL = "all"
-    """One run of each parent, all within the window, together start one run."""
+    """The job starts when every parent has a matching run."""
     ANY = "any"
     """Each run of any parent starts one run."""
 
@@ -45,15 +45,18 @@ class ParentMatch(StrEnum):
     """Which waiting run of a parent is used, if no common ancestor decides that."""
 
     OLDEST = "oldest"
+    """Each run is used once, oldest first, so the job runs as often as its slowest parent."""
     NEWEST = "newest"
-    """The older runs are dropped."""
+    """The newest run is used, and older runs are dropped."""
 
 
 class Parent(Document, frozen=True, gc=False, omit_defaults=True):
     """A parent and the outcome that its run must have. Users may write just the name, which means success."""
 
     job: Annotated[str, Field(min_length=1, max_length=MAX_TEXT_CHARS)]
+    """The parent's name."""
     on: Annotated[ParentOutcome, CHOICE] = ParentOutcome.SUCCESS
+    """How the parent's run must end."""
 
     @classmethod
     def expand_shorthand(cls, data: Any) -> Any:
@@ -68,12 +71,13 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
     """The parents of a job, and how their runs start it."""
 
     parents: Annotated[List[Parent], Field(max_length=MAX_PARENTS, json_schema_extra={"minItems": 1})]
+    """The parent jobs, as names or objects. You can also write this list directly as `depends_on`."""
     require: Annotated[RequiredParents, CHOICE] = RequiredParents.ALL
-    """`all`: one run of each parent together start one run. `any`: each run of a parent starts one."""
+    """Whether the job waits for `all` parents, or runs after `any` of them."""
     window: Duration = DAY
-    """With `all`: how far apart the parents' runs may end to count together, unless they have a common ancestor."""
+    """With `require: all`, how far apart the runs of parents without a common ancestor may end."""
     match: Annotated[ParentMatch, CHOICE] = ParentMatch.OLDEST
-    """With `all`: whether the `oldest` or the `newest` waiting run is used, of parents without a common ancestor."""
+    """With `require: all`, which waiting run is used if the parents have no common ancestor."""
 
     @classmethod
     def expand_shorthand(cls, data: Any) -> Any:

@@ -66,11 +66,11 @@ class Concurrency(StrEnum):
     QUEUE_ONE = "queue_one"
     """Start the new run when the earlier one has ended. While it waits, further runs are skipped."""
     QUEUE_NEWEST = "queue_newest"
-    """Like `queue_one`, but a triggered run replaces the one that waits. Only fires of the schedule are skipped."""
+    """Like `queue_one`, but a triggered run replaces the waiting run. Only scheduled runs are skipped."""
     QUEUE = "queue"
     """Start the new run when all earlier ones have ended. While `queue_limit` runs wait, further runs are skipped."""
     CANCEL_OTHER = "cancel_other"
-    """End the earlier run (TERM, then KILL after its grace), then start the new one. A waiting run is skipped."""
+    """End the earlier run (TERM, then KILL after `kill_grace`), then start the new run. A waiting run is skipped."""
     REPLACE = "replace"
     """Like `cancel_other`, but the earlier one gets KILL at once."""
 
@@ -79,8 +79,9 @@ class CatchupPolicy(StrEnum):
     """Which fires still run when the leader gets to them late, but within the catch-up window."""
 
     ALL = "all"
+    """Every late fire runs, oldest first."""
     LATEST = "latest"
-    """Only the newest runs; earlier ones are recorded as missed."""
+    """Only the newest fire runs. Earlier fires are recorded as missed."""
     NONE = "none"
     """No late fire runs; all are recorded as missed."""
 
@@ -91,40 +92,48 @@ class RetryTarget(StrEnum):
     SAME = "same"
     """On the node of the failed attempt. A lost execution is not retried, so it runs at most once."""
     ANY = "any"
-    """On any matching node, even if the first node disappeared. The job then runs at least once."""
+    """On any matching node, even if the first node disappeared. The job may then run twice."""
 
 
 class HashMethod(StrEnum):
     """How pseudo-random values, such as that of `H` in a cron field, are derived from the job's name."""
 
     INDEPENDENT = "independent"
-    """Each field has a digest of its own, so every combination of values is possible."""
+    """Each cron field is hashed separately, so every combination of values is possible."""
     DSARI = "dsari"
-    """Values and schedules are exactly those of dsari, to the microsecond."""
+    """The job fires exactly when dsari would. Seconds come last in six cron fields and are hashed with five, and
+    shortcuts such as `@daily` are hashed too."""
 
 
 class Catchup(Document, frozen=True, gc=False, omit_defaults=True):
     """How late a fire may run, and which of the late fires do."""
 
     window: Seconds = 60 * SECOND
+    """How late a fire may start before it is missed. This doesn't limit retries or queued runs."""
     policy: Annotated[CatchupPolicy, CHOICE] = CatchupPolicy.ALL
+    """Which late fires run. A delay of up to a second counts as on time."""
 
 
 class RetryPolicy(Document, frozen=True, gc=False, omit_defaults=True):
     """The wait before attempt n+1 is `initial * factor**(n-1)`, at most `maximum`."""
 
     initial: Seconds = SECOND
+    """The delay before the first retry."""
     factor: Annotated[float, Field(ge=1, le=100)] = 2.0
+    """Each further delay is multiplied by this number."""
     maximum: Seconds = 300 * SECOND
+    """The longest delay."""
     on: Annotated[RetryTarget, CHOICE] = RetryTarget.SAME
+    """Where a retry runs."""
 
 
 class ScheduleEntry(Document, frozen=True, gc=False, omit_defaults=True):
     """One of several schedules of a job."""
 
     schedule: Annotated[str, Field(min_length=1)]
+    """A schedule in any format."""
     timezone: Text = ""
-    """An IANA name. Empty: the job's zone."""
+    """An IANA time zone. The default is the job's zone."""
     env: Env = {}
     """Environment variables for the runs of this schedule."""
 
@@ -163,39 +172,50 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     """One revision of a job's definition."""
 
     name: Name
-    """Lower-case letters (of any script), digits 0-9, `_` and `-`."""
+    """The job's unique name: up to 64 lower-case letters (of any alphabet), digits, `_` and `-`."""
     since: Annotated[TimeNs, READ_ONLY] = 0
     """When this revision took effect. Every edit of the job increases it, so it identifies the revision."""
     created: Annotated[TimeNs, READ_ONLY] = 0
     displayname: Text = ""
+    """A readable name for the dashboard."""
     timezone: Text = ""
-    """An IANA name. Empty: the cluster's zone."""
+    """The IANA time zone of the schedule, such as `Europe/Berlin`. The default is the cluster's zone."""
     schedule: str = ""
-    """Five or six cron fields, `@every 10s`, `RRULE:...`, ..."""
+    """When the job runs: a cron expression such as `30 2 * * *`, an interval such as `@every 10s`, an RRULE, or
+    `@manually`. It is required unless the job has `schedules`, has parents or is external."""
     schedules: Annotated[List[ScheduleEntry], Field(max_length=MAX_SCHEDULES)] = ()
-    """More schedules. The job fires when any of them does."""
+    """Additional schedules. If several fire at the same instant, the job runs once with all their variables."""
     spread: WholeSeconds = 0
-    """Delays every fire by the same number of seconds, up to this duration. It is derived from the job's name."""
+    """Delays every fire by a fixed time of up to this duration. The delay is derived from the job's name."""
     calendars: Annotated[List[Name], Field(max_length=MAX_SCHEDULES), AfterValidator(_deduplicate)] = ()
     """Names of calendars that exclude fires, in addition to those that apply to all jobs."""
     blackouts: Blackouts = ()
-    """Times when the job does not run."""
+    """Periods when the job does not run. Each has a `start` and an `end`, or a `schedule` and a `duration`."""
     hash: Annotated[HashMethod, CHOICE] = HashMethod.INDEPENDENT
-    """How `H` in a schedule is derived from the job's name. `dsari` also reads the whole schedule as dsari does."""
+    """How `H` in a schedule is derived from the job's name."""
     hash_id: Text = ""
-    """Replaces the name where values are derived from it. For example, the name that the job had in another system."""
+    """Replaces the name as the input for hashed schedules and `spread`. A rename sets it to the old name, so that the
+    job keeps its times."""
     owner: Text = ""
+    """The person or team responsible for the job."""
     owner_email: Text = ""
+    """The address that receives notifications for the channel `owner`."""
     disabled: bool = False
+    """Turns the schedule off, and skips the fires that are waiting. You can still run the job manually."""
     shadow: bool = False
-    """Records when and where the job would run, but starts nothing and notifies nobody."""
+    """Records when and where the job would run, but starts nothing and notifies nobody. Turning it on ends the job's
+    outage and backfill. If you omit this field, the stored value is kept."""
     tags: TextMap = {}
-    """The tags that a node must have to run the job. `VALUE:COUNT` picks COUNT of these nodes."""
+    """The tags that a node must have to run the job. `role: "web:2"` picks two nodes with the tag `role=web`. A job
+    without tags runs on every node."""
     metadata: ValueMap = {}
+    """Your own labels, for filters and folders. The dashboard shows URLs as links."""
     retries: Annotated[int, Field(ge=0, le=MAX_RETRIES)] = 0
+    """How many times a failed or timed-out execution is retried. A run that succeeds on a retry is a success."""
     retry: RetryPolicy = RetryPolicy()
+    """The backoff between attempts, and where retries run."""
     parent_job: Text = ""
-    """Runs the job after each success of this one, as in Dkron. `depends_on` can name several parents."""
+    """Runs the job after each success of the named job, as in Dkron. `depends_on` can name several parents."""
     depends_on: Dependency | None = None
     """The parents whose runs start the job, instead of `parent_job` or a schedule."""
     processors: Annotated[dict[MapKey, ValueMap], Field(max_length=MAX_MAP_ENTRIES)] = {}
@@ -207,39 +227,42 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
         BeforeValidator(_allow_if_empty),
         WithJsonSchema({"type": "string", "enum": [*Concurrency, ""]}),
     ] = Concurrency.ALLOW
-    """What happens when a run is due while an earlier one is in flight. Empty means `allow`, and is shown as sent."""
+    """What happens when a run is due while an earlier run is still active. An empty value means `allow`."""
     executor: Text = ""
-    """What kind of work the job is: `shell`, `http` or another of `GET /v1/executors`. `external`: the job runs
-    elsewhere, and its hosts report the runs."""
+    """What runs the job: `shell`, `http` or another name from `dkron executor list`. With `external`, another scheduler
+    runs the job and reports the results."""
     executor_config: ValueMap = {}
-    """The executor's options, as text. Each executor has a schema of them, such as `ShellOptions`."""
+    """The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings."""
     ephemeral: bool = False
-    """Deletes the job after its first success."""
+    """Deletes the job after its first success. The setting `retention-ephemeral` says how long its history stays."""
     starts_at: Time = None
+    """The earliest time at which the schedule fires."""
     expires_at: Annotated[Time, AfterValidator(_validate_expiry)] = None
+    """The latest time at which the schedule fires. A date needs a time of day."""
     catchup: Catchup = Catchup()
+    """What happens to fires that could not start on time, for example because the cluster was down."""
     queue_limit: Annotated[int, Field(ge=1, le=MAX_QUEUED_RUNS)] = 100
-    """How many of the job's runs may wait at a time, whatever they wait for."""
+    """How many of the job's runs may wait at a time. Further runs are skipped."""
     concurrency_groups: Annotated[List[GroupName], Field(max_length=MAX_CONCURRENCY_GROUPS)] = ()
-    """Each run holds a slot in one of these groups while it is in flight, and waits until one has a free slot."""
+    """Limits shared with other jobs. A run waits for a slot in any one of these groups, and holds it until its last
+    retry has ended. An undefined group has one slot."""
     priority: Annotated[int, Field(ge=-100, le=100)] = 0
     """Runs with the highest priority go first when they wait for a concurrency group, or when the cluster is behind."""
     wait_for_target: Seconds = 0
-    """How long a run waits for a node with the job's tags. 0s: as long as `catchup` allows, and only if such a node is
-    expected back."""
+    """How long a run waits for a node with the job's tags. With `0s`, it waits as long as `catchup` allows, and is
+    skipped at once if no such node is expected back."""
     retention: JobRetention = JobRetention()
-    """How much of the job's history is kept."""
+    """How much of the job's history is kept. Each limit defaults to the servers' setting, and can be `none`."""
     notify: NotifySettings = NotifySettings()
-    """Who is notified about the job, and of which events."""
+    """Who is notified about the job, and of which events. A list of channels is short for `to`."""
     grace: Seconds = 60 * SECOND
     """How late a run may start before that counts as a failure. For an external job: how late it may report."""
     expected: Seconds = 0
-    """How long a run may take before that counts as a failure. 0s: far longer than earlier runs."""
+    """How long a run may take before an alert is sent. With `0s`, the limit is derived from earlier runs."""
     parameters: Annotated[List[Parameter], Field(max_length=MAX_MAP_ENTRIES)] = ()
-    """Variables that are set in every run's environment, to the values given by its trigger or to their defaults. If
-    the job also runs without triggers, each needs a default."""
+    """Typed inputs that a trigger can set. Runs receive them as environment variables."""
     notes: LongText = ""
-    """What users should know about the job, such as what to do when it fails. In Markdown."""
+    """A runbook in Markdown, such as what to do when the job fails. The dashboard shows it."""
     intended: Annotated[List[Text], Field(max_length=MAX_MAP_ENTRIES)] = ()
     """Turns warnings off: `every_node`, `no_node`, or the field that a warning names, such as `schedule`."""
     source: Annotated[str, READ_ONLY] = ""

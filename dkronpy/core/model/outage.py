@@ -46,7 +46,7 @@ class Escalation(Document, frozen=True, gc=False, omit_defaults=True):
     """The channels that are notified next if nobody acknowledges a failure."""
 
     after: Duration = 30 * MINUTE
-    """The time since the message."""
+    """How long to wait after the notification."""
     to: Annotated[List[Name], Field(max_length=MAX_CHANNELS)] = ()
     """Names of channels, or `owner`."""
 
@@ -81,21 +81,21 @@ class NotifySettings(Document, frozen=True, gc=False, omit_defaults=True):
     """Who is notified about a job, and of which events. A list of channels is short for an object with only `to`."""
 
     to: Annotated[List[Name], Field(max_length=MAX_CHANNELS)] | None = None
-    """Names of channels, or `owner` for mail to `owner_email`. An empty list: nobody. Missing: the channels whose rules
-    match the job, or else the default ones."""
+    """Names of channels, or `owner` for mail to `owner_email`. An empty list notifies nobody. Without this field, the
+    channels whose rules match the job are used, or else the default channels."""
     on: _Events = (NotifyEvent.FAILURE, NotifyEvent.RECOVERY)
+    """The events that cause a notification."""
     every: Duration = DAY
-    """How often to remind that the job still fails. 0s: never."""
+    """How often to send a reminder while the job still fails. `0s` turns reminders off."""
     after: Annotated[Text, AfterValidator(_validate_threshold)] = ""
-    """How many runs in a row must fail before a notification is sent, such as 3, or for how long the job must be
-    broken, such as 20m. Empty: the first failure is reported."""
+    """How many runs in a row must fail before a notification is sent, such as `3`, or for how long the job must be
+    failing, such as `20m`. By default, the first failure is reported."""
     level: Annotated[Urgency, CHOICE] = Urgency.NORMAL
-    """`urgent` may wake users: neither quiet hours nor rate limits hold its messages back."""
+    """Whether quiet hours and rate limits can delay the job's notifications."""
     escalate: Escalation | None = None
     """Who is notified next if nobody acknowledges a failure."""
     output: bool = False
-    """Whether the recipients that are reached by mail get the output of every run that prints something, as with
-    cron."""
+    """Sends the output of every run that prints something to the mail recipients, like cron's `MAILTO`."""
 
     @property
     def min_failures(self) -> int:

@@ -44,12 +44,15 @@ class Parameter(Document, frozen=True, gc=False, omit_defaults=True):
     """A parameter. Without a `default`, every trigger must give its value."""
 
     name: EnvName
+    """The name of the environment variable."""
     type: Annotated[ParameterType, CHOICE] = ParameterType.STRING
+    """The type against which values are checked when a run is triggered."""
     default: _Value | None = None
-    """A string, or a JSON value of the parameter's type."""
+    """The value if the trigger gives none. It is required if the job also runs on a schedule or after parents."""
     choices: Annotated[List[_Value], Field(max_length=MAX_MAP_ENTRIES)] = ()
-    """The allowed values. Empty: any value of the type."""
+    """The allowed values. By default, any value of the type is allowed."""
     description: Text = ""
+    """Help for the people who run the job."""
 
 
 def with_defaults(parameters: Sequence[Parameter], env: dict[str, str]) -> dict[str, str]:

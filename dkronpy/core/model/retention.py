@@ -54,11 +54,13 @@ class JobRetention(Document, frozen=True, gc=False, omit_defaults=True):
     count: _Runs | None = None
     """How many runs to keep."""
     age: _Age | None = None
+    """How long to keep runs."""
     size: _Size | None = None
     """How much output to keep, such as 500MB."""
     failed_count: _Runs | None = None
     """How many failed runs to keep."""
     failed_age: _Age | None = None
+    """How long to keep failed runs."""
     output: _Size | None = None
     """How much of each output to keep, from its end."""
 

@@ -97,13 +97,17 @@ class ExecutionState(StrEnum):
     """The state of an execution. The last seven are final."""
 
     QUEUED = "queued"
-    """A retry that is dispatched at `not_before`, or a run (attempt 0, no node) that waits because of its `reason`."""
+    """A retry waits until `not_before`, or a run (attempt 0, no node) waits because of its `reason`."""
     DISPATCHED = "dispatched"
     """The execution is assigned to a node, which has not yet reported its start."""
     RUNNING = "running"
+    """The node has started the execution."""
     SUCCESS = "success"
+    """The execution succeeded."""
     FAILED = "failed"
+    """The execution failed or could not start. After a signal, the exit code is 128 plus the signal's number."""
     TIMED_OUT = "timed_out"
+    """The execution was ended because it exceeded its `timeout`."""
     KILLED = "killed"
     """The execution was ended on request, or because it used more memory than allowed."""
     LOST = "lost"
@@ -157,15 +161,13 @@ class Reason(StrEnum):
     EXCLUDED = "excluded"
     """A calendar or a blackout excludes that time."""
     NO_TARGET = "no_target"
-    """No live node has the job's tags, can run its executor and allows it. `error` names the nodes that were away, the
-    executor, or the nodes whose limits forbid the job."""
+    """No live node has the job's tags, supports its executor and allows the job. `error` has the details."""
     OUTSIDE_WINDOW = "outside_window"
-    """The fire was decided later than the catch-up window allows."""
+    """The run could not start within the catch-up window."""
     SUPERSEDED = "superseded"
-    """There was a newer fire, and the job only runs the newest because of its catch-up policy `latest` or its
-    `concurrency`."""
+    """A newer run took its place, because of the catch-up policy `latest` or the job's `concurrency`."""
     NOT_WANTED = "not_wanted"
-    """The fire was decided late, and the job's catch-up policy is `none`."""
+    """The fire was late, and the job's catch-up policy is `none`."""
     TOO_MANY_TARGETS = "too_many_targets"
     """More nodes have the job's tags than one run can use."""
     QUEUE_FULL = "queue_full"
@@ -181,7 +183,7 @@ class Reason(StrEnum):
     DISABLED = "disabled"
     """The run was queued or triggered, but the job is disabled, or outside `starts_at` and `expires_at`."""
     SHADOW = "shadow"
-    """The job is a shadow, whose fires are only recorded. The `Obstacle` says what would have happened."""
+    """The job is a shadow, whose fires are only recorded."""
 
 
 _MISSED_REASONS = frozenset(

@@ -106,10 +106,11 @@ class TimelineRoutes(ContextResource, tag="schedules"):
     async def timeline(
         self, request: Request, kind: _RowKind, period: _AxisQuery, read_page: Deferred[_RowPage]
     ) -> JsonResponse[schemas.TimelinePageSchema]:
-        """Past runs and fires to come as bars, in rows by job, node or concurrency group.
+        """Past and upcoming runs as bars, in rows by job, node or concurrency group.
 
-        Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out.
-        Nodes are expected to stay as they are now. A response covers up to 50,000 executions, and 10,000 per row."""
+        Disabled jobs, shadows and jobs that run after others have no upcoming runs, and excluded fires are left out.
+        Nodes are expected to stay as they are now. A response covers up to 50,000 executions, and 10,000 per row.
+        Past runs appear at their scheduled time, so a backfill of older fires is not shown."""
         snapshot = await self._take_snapshot(request)
         run_sliced = self._row_slicer.run
         axis = _resolve_axis(period, snapshot.now)
