@@ -17,7 +17,7 @@ from dkronpy.plugins.options import Duration, Options
 class ExecutorOptions(Options, frozen=True, kw_only=True):
     """The options that every executor has. Each executor adds its own."""
 
-    timeout: Annotated[Duration, "How long a run may take. None: as long as it wants."] = 0
+    timeout: Annotated[Duration, "How long a run may take. Default: no limit."] = 0
     kill_grace: Annotated[Duration, "How long a run may take to end once it is stopped."] = 10
     kill_on_shutdown: Annotated[bool, "Ends the run when its node's agent is stopped."] = False
 

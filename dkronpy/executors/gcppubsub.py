@@ -106,7 +106,9 @@ class PubSubOptions(ExecutorOptions, frozen=True, kw_only=True):
     ordering_key: Annotated[str, "Messages with the same key are delivered in order."] = msgspec.field(
         name="orderingKey", default=""
     )
-    credentials: Annotated[Secret, "The key of a service account, in JSON. None: the node's credentials."] = ""
+    credentials: Annotated[
+        Secret, "A service account key in JSON. Default: the node's, such as GOOGLE_APPLICATION_CREDENTIALS."
+    ] = ""
     timeout: Annotated[Duration, "How long Pub/Sub may take to confirm the message."] = 15
 
     def __post_init__(self) -> None:

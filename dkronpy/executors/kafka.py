@@ -38,10 +38,12 @@ class KafkaOptions(PublisherOptions, frozen=True, kw_only=True):
     user: Annotated[str, "The user."] = field(name="saslUsername", default="")
     password: Annotated[Secret, "The user's password."] = field(name="saslPassword", default="")
     mechanism: Annotated[
-        Literal["plain", "sha256", "sha512"], "How the password is proved. plain sends it: use TLS, too."
+        Literal["plain", "sha256", "sha512"], "The SASL mechanism. plain sends the password, so use it with TLS."
     ] = field(name="saslMechanism", default="sha512")
     idempotent: Annotated[
-        bool, "Lets the broker drop a message that the run has to send again. Some brokers don't allow it."
+        bool,
+        "Prevents duplicates within a run. Turn it off if the broker refuses idempotent producers. Brokers before "
+        "2.8 require the IdempotentWrite permission.",
     ] = True
 
     def __post_init__(self) -> None:

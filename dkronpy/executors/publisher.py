@@ -51,7 +51,7 @@ class TlsOptions(ExecutorOptions, frozen=True, kw_only=True):
     certificate: Annotated[str, "A PEM file with the client certificate."] = msgspec.field(
         name="tlsCertificateFile", default=""
     )
-    key: Annotated[str, "A PEM file with its key."] = msgspec.field(name="tlsCertificateKeyFile", default="")
+    key: Annotated[str, "A PEM file with the client's key."] = msgspec.field(name="tlsCertificateKeyFile", default="")
     authorities: Annotated[str, "A PEM file with the CAs to trust instead of the system's."] = msgspec.field(
         name="tlsRootCAsFile", default=""
     )

@@ -29,7 +29,7 @@ class RabbitMqOptions(PublisherOptions, frozen=True, kw_only=True):
     ]
     user: Annotated[str, "The user, instead of the URL's."] = field(name="userName", default="")
     password: Annotated[Secret, "The user's password, instead of the URL's."] = ""
-    exchange: Annotated[str, "The exchange. None: the message goes straight to the queue."] = ""
+    exchange: Annotated[str, "The exchange. By default, the message goes straight to the queue."] = ""
     queue: Annotated[str, "The queue; with an exchange, the routing key."] = field(name="queue.name")
     create: Annotated[bool, "Creates the queue if it doesn't exist."] = field(name="queue.create", default=False)
     durable: Annotated[bool, "The created queue survives a restart of RabbitMQ."] = field(
@@ -51,7 +51,7 @@ class RabbitMqOptions(PublisherOptions, frozen=True, kw_only=True):
     delivery_mode: Annotated[Literal["0", "1", "2"], "2: the message survives a restart in a durable queue."] = field(
         name="message.delivery_mode", default="0"
     )
-    message_id: Annotated[str, "The message's id. None: a random one."] = field(name="message.messageId", default="")
+    message_id: Annotated[str, "The message's id. Default: random."] = field(name="message.messageId", default="")
     headers: Annotated[dict[str, str], "The message's headers."] = field(name="message.headers", default_factory=dict)
     mandatory: Annotated[bool, "Whether the run fails if no queue gets the message."] = True
 

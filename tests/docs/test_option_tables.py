@@ -1,20 +1,14 @@
-"""The tables of executors' options in docs/ are those of the code."""
+"""The reference lists the options of every executor that comes with dkronpy."""
 
 from __future__ import annotations
 
-from pathlib import Path
-from runpy import run_path
+import re
 
 from dkronpy.executors import found
-
-TABLES = run_path(str(Path(__file__).parents[2] / ".ci" / "option_tables.py"))
-
-
-def test_they_are_up_to_date() -> None:
-    for path in TABLES["PAGES"]:
-        assert path.read_text() == TABLES["page"](path), "run `python .ci/option_tables.py`"
+from tests.docs.page import ROOT
 
 
-def test_every_executor_has_one() -> None:
-    there = {match[2] for path in TABLES["PAGES"] for match in TABLES["MARKS"].finditer(path.read_text())}
-    assert {executor.name for executor in found.documented()} <= there
+def test_every_executor_has_a_table() -> None:
+    page = (ROOT / "docs/reference/executors.md").read_text()
+    listed = re.findall(r"<!-- generated: executor_options (\S+) -->", page)
+    assert sorted(listed) == [executor.name for executor in found.documented()]

@@ -209,29 +209,34 @@ HTTP_DESCRIPTION: Final = PluginDescription(
     (
         PluginOption("method", description="The method, such as GET or POST.", required=True),
         PluginOption("url", description="Where to send the request.", required=True),
-        PluginOption("headers", OptionType.LIST, 'Headers as "Name: value". An object has their names as keys.'),
-        PluginOption("body", description="The body. An object is sent as JSON."),
-        PluginOption("timeout", OptionType.DURATION, "How long the whole exchange may take.", default="30s"),
-        PluginOption("expectCode", OptionType.LIST, "Status codes that mean success, such as 200,201. None: any 2xx."),
+        PluginOption("headers", OptionType.LIST, 'Headers, as a list of "Name: value" or as an object.'),
+        PluginOption(
+            "body",
+            description="The body. An object or list is sent as JSON, by default as application/json.",
+        ),
+        PluginOption("timeout", OptionType.DURATION, "The time limit for the request and response.", default="30s"),
+        PluginOption("expectCode", OptionType.LIST, "Status codes that mean success, such as 200,201. Default: 2xx."),
         PluginOption("expectBody", description="A regular expression. The response's body must contain a match."),
         PluginOption("debug", OptionType.BOOLEAN, "Writes the response's headers to the node's log."),
         PluginOption("tlsNoVerifyPeer", OptionType.BOOLEAN, "Accepts any certificate."),
         PluginOption("tlsCertificateFile", description="A PEM file with the client certificate."),
-        PluginOption("tlsCertificateKeyFile", description="A PEM file with its key."),
+        PluginOption("tlsCertificateKeyFile", description="A PEM file with the client's private key."),
         PluginOption("tlsRootCAsFile", description="A PEM file with the CAs to trust instead of the system's."),
-        PluginOption("tlsRootCAs", description="The content of such a file, so that the nodes need none."),
+        PluginOption("tlsRootCAs", description="The CAs to trust as PEM text, so that the nodes need no file."),
         PluginOption(
             "noProxy", OptionType.BOOLEAN, "Connects directly, even if the agent's environment names a proxy."
         ),
         PluginOption(
             SIGNING_OPTION,
             OptionType.SECRET,
-            "Signs each call as Standard Webhooks specifies: one whsec_ secret, or several with blanks between them.",
+            "Signs each call as Standard Webhooks specifies. A secret is whsec_ followed by 24 to 64 bytes in base64. "
+            "Separate several secrets with spaces.",
         ),
         PluginOption(
             HOST_LIMIT_OPTION,
             OptionType.INTEGER,
-            "The call waits while its node has this many in flight to the same host, from jobs with this option.",
+            "Limits each node's concurrent calls to this host and port, among jobs with this option. Further calls "
+            "wait in order, and their timeout starts when they are sent.",
         ),
     ),
 )

@@ -226,16 +226,16 @@ SHELL_DESCRIPTION: Final = PluginDescription(
     (
         PluginOption(
             "command",
-            description="Split into words as in a shell, and run directly. A list has the words themselves.",
+            description="The command, as text or as a list of arguments. By default it runs without a shell.",
         ),
         PluginOption(
             "script",
-            description="The text of a script, instead of a command. It runs by its #! line, or else by /bin/sh.",
+            description="A script to run instead of a command. Without a #! line, /bin/sh runs it.",
         ),
         PluginOption(
             "shell",
             OptionType.BOOLEAN,
-            "Runs the command by /bin/sh -c. Only then do pipes, >, &&, ;, $HOME, * and several lines work.",
+            "Runs the command with /bin/sh -c. Needed for pipes, >, &&, ;, $HOME, * and several lines.",
         ),
         PluginOption("env", OptionType.MAP, "Environment variables."),
         PluginOption("env_file", description="A file on the node with NAME=VALUE lines, which is read at each start."),
@@ -251,22 +251,23 @@ SHELL_DESCRIPTION: Final = PluginDescription(
         PluginOption(
             "mem_limit",
             OptionType.SIZE,
-            "The most memory that all its processes may use together. A run that exceeds it is killed.",
+            "The memory limit for all of the run's processes together. A run that exceeds it is killed.",
         ),
-        PluginOption("cpu_limit", OptionType.NUMBER, "How many processors it may keep busy, such as 0.5."),
-        PluginOption("max_processes", OptionType.INTEGER, "The most processes and threads that it may have at once."),
-        PluginOption("nice", OptionType.INTEGER, "Its priority, from -20 (highest) to 19 (lowest)."),
+        PluginOption("cpu_limit", OptionType.NUMBER, "How many CPUs the run may use, such as 0.5."),
+        PluginOption("max_processes", OptionType.INTEGER, "The limit on the run's processes and threads."),
+        PluginOption("nice", OptionType.INTEGER, "The CPU priority, from -20 (highest) to 19 (lowest)."),
         PluginOption(
             "ulimits",
             OptionType.MAP,
-            "Limits of each process, with the names and units of prlimit, such as nofile=1024:4096,core=unlimited.",
+            "Limits of each process, with the names and units of prlimit, such as nofile=1024:4096,core=unlimited. A "
+            "value is SOFT:HARD, SOFT:, :HARD or one number for both.",
         ),
         PluginOption(
-            "exit_codes", description="What exit codes mean: nagios makes the job a check.", choices=(NAGIOS,)
+            "exit_codes", description="Set to nagios to treat the command as a Nagios check.", choices=(NAGIOS,)
         ),
         PluginOption("clean_env", OptionType.BOOLEAN, "Inherits nothing from the agent's environment."),
         PluginOption("run_dir", OptionType.BOOLEAN, "Gives each run a directory of its own."),
-        PluginOption("output_file", OptionType.BOOLEAN, "That directory also has the run's output, as output.txt."),
+        PluginOption("output_file", OptionType.BOOLEAN, "Also writes the output to output.txt in the run's directory."),
         PluginOption("append_run", OptionType.BOOLEAN, "Appends the job's name and the run's id to the command."),
         PluginOption("jenkins_env", OptionType.BOOLEAN, "Sets the variables of a Jenkins build."),
         PluginOption("kill_on_shutdown", OptionType.BOOLEAN, "Ends the run when its node's agent is stopped."),

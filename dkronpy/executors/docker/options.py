@@ -114,7 +114,9 @@ class DockerOptions(ExecutorOptions, frozen=True, kw_only=True):
     image: Annotated[str, "The image, such as alpine:3.20."]
     command: Annotated[Command, "The command and its arguments. Default: the image's."] = ()
     shell: Annotated[
-        bool, "Runs the command by the image's /bin/sh instead of its entrypoint. Only then do pipes, > and && work."
+        bool,
+        "Runs the command with the image's /bin/sh instead of its entrypoint. Needed for pipes, > and &&. Write the "
+        "command as text, not as a list.",
     ] = False
     entrypoint: Annotated[Command, "Replaces the image's entrypoint."] = ()
     env: Annotated[dict[str, str], "Environment variables."] = {}  # noqa: RUF012
@@ -126,15 +128,19 @@ class DockerOptions(ExecutorOptions, frozen=True, kw_only=True):
     working_dir: Annotated[str, "The working directory. Default: the image's."] = ""
     network: Annotated[str, "A network's name, host or none. Default: the engine's."] = ""
     mem_limit: Annotated[Size, "The most memory that the container may use."] = 0
-    cpus: Annotated[float, "How many processors it may use, such as 0.5."] = 0
-    pids_limit: Annotated[int, "How many processes it may have."] = 0
+    cpus: Annotated[float, "How many CPUs the container may use, such as 0.5."] = 0
+    pids_limit: Annotated[int, "How many processes the container may have."] = 0
     pull_policy: Annotated[Literal["missing", "always", "never"], "When to pull the image."] = "missing"
-    registry_user: Annotated[str, "The user for the image's registry. Default: the node's own login."] = ""
+    registry_user: Annotated[str, "The user for the image's registry. Default: the agent user's docker login."] = ""
     registry_password: Annotated[Secret, "The password or token for the registry. Write it as {secret: NAME}."] = ""
-    name: Annotated[str, "The container's name. Default: one that begins with dkron-."] = ""
-    init: Annotated[bool, "Adds a small first process, which passes signals on and reaps processes."] = False
-    tty: Annotated[bool, "Gives the container a terminal."] = False
-    host: Annotated[str, "The engine: unix://PATH or tcp://HOST:PORT. Default: the node's."] = ""
+    name: Annotated[str, "The container's name. The default begins with dkron-."] = ""
+    init: Annotated[
+        bool, "Adds an init process that forwards signals. Without it, a shell ignores the stop signal."
+    ] = False
+    tty: Annotated[bool, "Gives the container a terminal, which keeps stdout and stderr in order."] = False
+    host: Annotated[
+        str, "The engine: unix://PATH or tcp://HOST:PORT. Default: the agent's DOCKER_HOST, or the usual sockets."
+    ] = ""
 
     def __post_init__(self) -> None:
         if _is_literal(self.image) and not _IMAGE_PATTERN.fullmatch(self.image):

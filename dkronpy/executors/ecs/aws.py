@@ -42,7 +42,7 @@ class AwsError(Exception):
         elif self.code in _BAD_CREDENTIAL_CODES:
             message = f"{message.rstrip('.')}: correct or renew the node's credentials for AWS"
         elif self.code == "AccessDeniedException":
-            message = f"{message.rstrip('.')}: give the node's credentials the rights in docs/executors.md"
+            message = f"{message.rstrip('.')}: grant the node the IAM permissions in docs/reference/executors.md"
         super().__init__(f"{action}: {message}")
 
 

@@ -13,12 +13,18 @@ Json = dict[str, Any]
 
 class EcsOptions(ExecutorOptions, frozen=True, kw_only=True, rename="camel"):
     taskdef_name: Annotated[str, "A task definition in ECS: FAMILY, FAMILY:REVISION or its ARN."] = ""
-    taskdef_body: Annotated[str, "A task definition in JSON or YAML, instead of taskdefName."] = ""
+    taskdef_body: Annotated[
+        str, "A task definition in JSON or YAML, instead of taskdefName. It is registered only if it has changed."
+    ] = ""
     region: Annotated[str, "The region. Default: the node's."] = ""
     cluster: Annotated[str, "The cluster's name or ARN."] = "default"
     service: Annotated[str, "The container that gets overrides and the variables. Default: the first."] = ""
-    overrides: Annotated[tuple[str, ...], "Replaces the container's command: a list, or words between commas."] = ()
-    shell: Annotated[bool, "Runs overrides by the image's /bin/sh. Only then do pipes, > and && work."] = False
+    overrides: Annotated[tuple[str, ...], "Replaces the container's command: a list, or comma-separated words."] = ()
+    shell: Annotated[
+        bool,
+        "Runs overrides with the image's /bin/sh. Needed for pipes, > and &&. ECS can't replace an entrypoint, so an "
+        "entrypoint must execute its arguments.",
+    ] = False
     env: Annotated[dict[str, str], "Environment variables."] = {}  # noqa: RUF012
     fargate: Annotated[bool, "Runs the task on Fargate. Default: where the cluster puts it."] = False
     subnet: Annotated[tuple[str, ...], "The subnets, for the network mode awsvpc."] = ()
@@ -29,7 +35,7 @@ class EcsOptions(ExecutorOptions, frozen=True, kw_only=True, rename="camel"):
         Literal["NONE", "TASK_DEFINITION"], "Whether the task gets the tags of its definition."
     ] = "NONE"
     enable_execute_command: Annotated[bool, "Allows ECS Exec in the task's containers."] = False
-    max_attempts: Annotated[int, "Stops the task after this many times 6 s. None: only timeout does."] = 0
+    max_attempts: Annotated[int, "A time limit for the task, in units of 6 seconds. Default: only timeout applies."] = 0
 
     def __post_init__(self) -> None:
         if not self.taskdef_name and not self.taskdef_body:

@@ -23,7 +23,7 @@ class GrpcOptions(TlsOptions, frozen=True, kw_only=True):
     url: Annotated[str, "The server and the method: HOST:PORT/PACKAGE.SERVICE/METHOD."]
     body: Annotated[str, "The request, in JSON."] = ""
     headers: Annotated[tuple[str, ...], 'Metadata as "name: value".'] = ()
-    code: Annotated[int, "The status code that means success. None: 0, which is OK."] = msgspec.field(
+    code: Annotated[int, "The status code that means success. Default: 0 (OK)."] = msgspec.field(
         name="expectCode", default=0
     )
     pattern: Annotated[str, "A regular expression. The response, in JSON, must contain a match."] = msgspec.field(

@@ -92,11 +92,11 @@ def _filter_metadata(metadata: Object) -> Object:
 
 class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
     image: Annotated[str, "The image, such as alpine:3.20. For more than one container, write a template instead."] = ""
-    command: Annotated[Command, "The command and its arguments. Default: the image's."] = ()
-    shell: Annotated[bool, "Runs the command by the image's /bin/sh. Only then do pipes, > and && work."] = False
+    command: Annotated[Command, "The command and its arguments, which replace the image's entrypoint."] = ()
+    shell: Annotated[bool, "Runs the command with the image's /bin/sh. Needed for pipes, > and &&."] = False
     env: Annotated[dict[str, str], "Environment variables, also for the containers of a template."] = {}  # noqa: RUF012
     mem_limit: Annotated[Size, "The most memory that the container may use."] = 0
-    cpus: Annotated[float, "How many processors it may use, such as 0.5."] = 0
+    cpus: Annotated[float, "How many CPUs the container may use, such as 0.5."] = 0
     template: Annotated[str, "A Job, a pod template or a pod's spec, in YAML or JSON, instead of an image."] = ""
     template_file: Annotated[str, "The path of a template on the node."] = ""
     namespace: Annotated[str, "Where the Job is created. Default: the template's, else the agent's."] = ""

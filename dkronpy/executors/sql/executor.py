@@ -231,7 +231,8 @@ class SqlOptions(ExecutorOptions, frozen=True):
     limit: Annotated[int, "How many rows are written at most."] = 1000
     fail_if: Annotated[
         str,
-        "Makes the run fail, as in `rows > 0` or `total < 100`: compares the number of rows, or a column of any row.",
+        "A condition that fails the run, such as `rows > 0` or `total < 100`. It compares the number of rows, or a "
+        "column of any row, with a number, text or null. The operators are =, !=, <, <=, > and >=.",
     ] = ""
 
     def __post_init__(self) -> None:

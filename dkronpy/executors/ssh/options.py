@@ -19,17 +19,17 @@ class SshOptions(ExecutorOptions, frozen=True):
     input: Annotated[str, "The command's standard input."] = ""
     key: Annotated[
         PrivateKey,
-        "The private key: a file on the node, or a secret. None: the agent user's own keys.",
+        "The private key: a file on the node, or a secret. Default: the agent user's own keys.",
     ] = ""
     passphrase: Annotated[Secret, "The passphrase of the private key, as a secret."] = ""
     password: Annotated[Secret, "The password of the user there, as a secret."] = ""
     known_hosts: Annotated[
-        str, "The host's public key, or a file on the node that has it. None: the agent user's ~/.ssh/known_hosts."
+        str, "The host's public key, or a file on the node that has it. Default: the agent user's ~/.ssh/known_hosts."
     ] = ""
     shell: Annotated[
         bool,
-        "Runs the command by the host's /bin/sh. Turn it off for devices that have none, and for keys that allow only "
-        "one command.",
+        "Runs the command with the host's /bin/sh. Turn it off for devices that have none, and for keys that allow "
+        "only one command.",
     ] = True
 
     def __post_init__(self) -> None:

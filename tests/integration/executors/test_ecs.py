@@ -111,7 +111,9 @@ async def test_a_log_that_cannot_be_read_does_not_fail_the_run(ecs, job, run):
     ecs.faults["FilterLogEvents"] = [DENIED] * 10
     ecs.end()
     output = await run("ecs", **job)
-    assert re.fullmatch(r"dkron: .*container main.*logs:FilterLogEvents: not authorized.*docs/executors.md\n", output)
+    assert re.fullmatch(
+        r"dkron: .*container main.*logs:FilterLogEvents: not authorized.*docs/reference/executors.md\n", output
+    )
 
 
 async def test_the_region_of_the_node(ecs, job, run, monkeypatch):

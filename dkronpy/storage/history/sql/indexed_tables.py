@@ -6,7 +6,9 @@ skips the blocks that lack a word of the text, and scans the outputs of all othe
 blocks.
 
 When an output changes, a trigger invalidates its block by setting `data` to NULL. That works even if an older release
-writes. The block is rebuilt later. Empty `data` marks a block whose outputs are too large to index."""
+writes. The block is rebuilt later. Empty `data` marks a block whose outputs are too large to index.
+
+FTS5 is three times slower to write if outputs contain ids, and `pg_trgm` can't hold bytes that aren't UTF-8."""
 
 from __future__ import annotations
 

@@ -141,7 +141,7 @@ async def test_modes_and_zones_of_mysql() -> None:
 
 
 async def test_documented_queries_of_a_user_who_may_only_read_the_view() -> None:
-    (block,) = re.findall(r"```sql\n(.*?)```", (ROOT / "docs/history.md").read_text(), re.DOTALL)
+    (block,) = re.findall(r"```sql\n(.*?)```", (ROOT / "docs/reference/history.md").read_text(), re.DOTALL)
     queries = block.replace("$__timeFilter(due)", "due > '2020-01-01'").strip().split(";")[:-1]
     history = InPostgres(lambda _: 256_000)
     await history.open()

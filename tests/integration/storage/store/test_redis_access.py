@@ -149,7 +149,7 @@ class TestUsers:
                     await RedisStore(StoreAccess([redis.address], user=user, password=password)).open()
 
     async def test_a_user(self, tmp_path: Path) -> None:
-        """A user with just the permissions that docs/stores/redis.md lists."""
+        """A user with just the permissions that docs/reference/stores/redis.md lists."""
         rules = ["on", ">secret", "~{dkronpy}:*", "+@all", "-@admin", "-@dangerous", "+info"]
         with Redis(tmp_path, "--user", "dkron", *rules) as redis:
             access = {"backend_username": "dkron", "backend_password": "secret"}
