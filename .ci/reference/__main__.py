@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import argparse
 import re
+import sys
 from importlib import import_module
 from pathlib import Path
 
@@ -27,6 +28,7 @@ def main() -> None:
     parser.add_argument("pages", nargs="*", type=Path, metavar="PAGE", help="default: all pages")
     parser.add_argument("--check", action="store_true", help="write nothing, and fail if a page is out of date")
     options = parser.parse_args()
+    sys.path.append(str(Path(__file__).parents[1]))  # Some modules read descriptions with the scripts in .ci.
     for page in options.pages or sorted(DOCS.rglob("*.md")):
         old = page.read_text()
         new = GENERATED.sub(render_part, old)

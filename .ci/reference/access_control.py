@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import sys
-from pathlib import Path
-
 from markup import table
+from response_schemas import field_docstrings
 
 from dkronpy.core.model.auth.roles import BUILT_IN_ROLES, GLOBAL_PERMISSIONS, JOB_PERMISSIONS, Permission, Role
-
-sys.path.append(str(Path(__file__).parents[1]))  # The scripts in .ci are not a package.
-from response_schemas import field_docstrings
 
 
 def render(part: str) -> str:

@@ -28,7 +28,7 @@ def render(part: str = "routes") -> str:
     for tag in document["tags"]:
         lines.append(f"\n### {tag['name'].capitalize()}\n\n{tag['description']}\n")
         lines += [
-            f"- {route} (needs *{operation['x-needs']}*): {escape(operation['summary'])}"
+            f"- {route} (at least *{operation['x-needs']}*): {escape(operation['summary'])}"
             for route, operation in operations.items()
             if tag["name"] in operation["tags"]
         ]

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from runpy import run_path
-
 from markup import table
+from response_schemas import field_docstrings
 
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS, ChannelInput
-
-field_docstrings = run_path(str(Path(__file__).parents[1] / "response_schemas.py"))["field_docstrings"]
 
 
 def render(part: str) -> str:

@@ -68,7 +68,7 @@ def _options_table(command: CommandParser, listed: Sequence[argparse.Action]) ->
         rows += [
             [f"`{_syntax(action)}`".replace("|", "` or `"), _meaning(action)]
             for action in actions
-            if action.option_strings or action.help or action.choices
+            if action.option_strings or action.help or (action.choices and "|" not in _syntax(action))
         ]
     return table(["Option", "Meaning"], rows) if rows else ""
 

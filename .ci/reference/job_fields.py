@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import json
-import sys
 from collections.abc import Iterator
 from enum import StrEnum
-from importlib import import_module
-from pathlib import Path
 from typing import Any, get_args, get_origin
 
+import file_schema
 from markup import escape, table
 from msgspec.structs import FieldInfo
+from response_schemas import field_docstrings
 
 from dkronpy.cli.jobs.apply.kinds import get_defaults
 from dkronpy.core.model.calendar import Calendar
@@ -20,10 +19,6 @@ from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import Duration, Size, Time
 from dkronpy.features.whatif.forecast.fire_series import Effect
-
-sys.path.append(str(Path(__file__).parents[1]))  # The scripts in .ci are not a package.
-file_schema = import_module("file_schema")
-field_docstrings = import_module("response_schemas").field_docstrings
 
 SECTIONS = {
     "Identity": "name displayname owner owner_email notes metadata",

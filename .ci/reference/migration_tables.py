@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Mapping
 from enum import StrEnum
-from pathlib import Path
 
 from markup import table
+from response_schemas import field_docstrings
 
 from dkronpy.features.dsari.config import JOB_KEYS, TOP_LEVEL_KEYS
 from dkronpy.features.migration.compare.assessment import ComparisonStatus
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.model.comparison import MismatchCause
 from dkronpy.features.migration.sources.dkron.acl_roles import ABILITIES, REQUIRED_PATHS
-
-sys.path.append(str(Path(__file__).parents[1]))  # The scripts in .ci are not a package.
-from response_schemas import field_docstrings
 
 ENUMERATIONS: dict[str, tuple[str, type[StrEnum]]] = {
     "differences": ("Kind", ChangeKind),

@@ -1,4 +1,4 @@
-"""Every command of README.md, CONTRIBUTING.md and docs/ runs as typed, from the top of its page to the end."""
+"""Every command of the README and the manual runs as typed, from the top of its page to the end."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from tests.docs.page import ROOT, Block, Reader, read, typed
 
 LINK = re.compile(r"\]\(([^)\s]+)\)|src(?:set)?=\"([^\"]+)\"")
-PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
+PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 
 
 def _with_needs(page: Path) -> object:
@@ -31,7 +31,7 @@ def test_commands_run_as_typed(page: Path, tmp_path: Path) -> None:
         Reader.in_checkout(tmp_path).type(blocks, within=500)
 
 
-def _anchors(page: Path) -> set[str]:
+def anchors(page: Path) -> set[str]:
     """Return the anchors that GitHub gives the headings of a page."""
     text = re.sub(r"```.*?```", "", page.read_text(), flags=re.DOTALL)
     headings = re.findall(r"^#+ (.*)", text, flags=re.MULTILINE)
@@ -44,7 +44,7 @@ def test_links_lead_somewhere(page: Path) -> None:
     for link in LINK.findall(page.read_text()):
         path, _, anchor = "".join(link).partition("#")
         target = (page.parent / path).resolve() if path else page
-        if "://" not in path and (not target.exists() or (anchor and anchor not in _anchors(target))):
+        if "://" not in path and (not target.exists() or (anchor and anchor not in anchors(target))):
             broken.append("".join(link))
     assert broken == []
 
@@ -57,14 +57,14 @@ def test_the_description_for_package_indexes_needs_no_checkout() -> None:
     assert [link for link in map("".join, LINK.findall(text)) if "://" not in link] == []
 
 
-@pytest.mark.parametrize("page", ["CONTRIBUTING.md", "docs/architecture.md"])
+@pytest.mark.parametrize("page", ["contributing.md", "extending.md", "architecture.md"])
 def test_the_way_through_the_code_exists(page: str) -> None:
-    named = re.findall(r"`([\w.-]+/[\w./-]+\.py|[a-z]+/)`", (ROOT / page).read_text())
+    named = re.findall(r"`([\w.-]+/[\w./-]+\.py|[a-z]+/)`", (ROOT / "docs/develop" / page).read_text())
     gone = [name for name in named if not any((folder / name).exists() for folder in (ROOT, ROOT / "dkronpy"))]
     assert gone == []
 
 
-def test_a_page_is_read_as_contributing_says() -> None:
+def test_a_page_is_read_by_its_conventions() -> None:
     page = """
 <!-- setup
 dkron agent --server &

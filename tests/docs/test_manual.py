@@ -1,0 +1,66 @@
+"""The manual stays short, agrees with the code, and has every page that the product names."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import subprocess
+import sys
+from itertools import takewhile
+
+import pytest
+
+from dkronpy.cli.commands import build_parser, find_positional_words
+from tests.docs.page import ROOT
+from tests.docs.test_pages import PAGES, anchors
+from tests.docs.words import count_words
+
+
+def test_at_most_45000_words_are_written_by_hand():
+    assert sum(map(count_words, PAGES)) <= 45_000
+
+
+def test_each_guide_has_under_800_words():
+    counts = {page.name: count_words(page) for page in (ROOT / "docs/guides").iterdir()}
+    assert {name: count for name, count in counts.items() if count >= 800} == {}
+
+
+def test_only_visible_words_that_are_not_generated_count(tmp_path):
+    page = tmp_path / "page.md"
+    page.write_text("# One\n<!-- setup: a -->\n```sh\ntwo\n```\n<!-- generated: b -->\nc\n<!-- end -->\n| three |\n")
+    assert count_words(page) == 3
+
+
+def test_the_generated_parts_are_up_to_date():
+    subprocess.run([sys.executable, ROOT / ".ci/reference", "--check"], check=True)
+
+
+def test_the_pages_that_the_code_names_exist():
+    command = ["git", "grep", "-IhoP", r"(?<![\w/])docs/[\w/-]+(\.md(#[\w-]+)?)?", "--", ":!tests/data"]
+    missing = []
+    for name in set(subprocess.check_output(command, cwd=ROOT, text=True).split()):
+        path, _, anchor = name.partition("#")
+        if not any(ROOT.glob(f"{path}*")) or (anchor and anchor not in anchors(ROOT / path)):
+            missing.append(name)
+    assert missing == []
+
+
+def _commands_that_no_page_runs():
+    """Yield the arguments of `dkron` in blocks that are run by hand, and in the examples of the command reference."""
+    blocks = re.findall(r"(?s)```text\n(.*?)```", (ROOT / "docs/reference/commands.md").read_text())
+    for page in PAGES:
+        blocks += re.findall(r"(?s)<!-- by hand.*?```\w+\n(.*?)```", page.read_text())
+    for line in re.findall(r"(?m)(?:^|\| |^sudo )dkron (.*)", "".join(blocks).replace("\\\n", "")):
+        words = shlex.split(re.sub(r"\$\(.*?\)", "value", line), comments=True)
+        yield list(takewhile(lambda word: word not in ("|", "<", ">", ">>", "2>", "&", "&&"), words))
+
+
+@pytest.mark.parametrize("arguments", list(_commands_that_no_page_runs()), ids=" ".join)
+def test_commands_that_cannot_run_here_are_valid(arguments):
+    assert build_parser(*find_positional_words(arguments)).parse_args(arguments).run
+
+
+def test_the_navigation_has_every_page():
+    docs = ROOT / "docs"
+    pages = sorted(str(page.relative_to(docs)) for page in docs.rglob("*.md"))
+    assert sorted(re.findall(r'"(\S+\.md)"', (ROOT / "zensical.toml").read_text())) == pages
