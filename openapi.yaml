@@ -293,7 +293,7 @@ paths:
       operationId: activity
       x-needs: view
       tags: [cluster]
-      summary: Who did or tried what, when and from where, newest first.
+      summary: List the events of the audit log, newest first.
       description: '`retention-activity` says how long events are kept. Runs that the schedule or a parent starts are left out. Callers
         whose roles cover only some jobs get the events about these jobs.'
       parameters:
@@ -325,7 +325,7 @@ paths:
         in: query
         schema: {$ref: '#/components/schemas/ObjectKind'}
       - name: name
-        description: Only about objects with this name. Runs, links, pings and backfills have that of their job.
+        description: Only about objects with this name. Runs, links, pings and backfills have their job's name.
         in: query
         schema: {type: string}
       - name: from
@@ -468,7 +468,7 @@ paths:
       operationId: previewCalendar
       x-needs: sign-in
       tags: [schedules]
-      summary: The times of the coming year that any calendar excludes, without creating it.
+      summary: Preview the times that an unsaved calendar would exclude in the coming year.
       parameters:
       - name: count
         in: query
@@ -1484,8 +1484,8 @@ paths:
       x-needs: edit
       tags: [jobs]
       summary: Create or replace a job. A replaced job keeps its counters and dependents.
-      description: Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named in
-        `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
+      description: Invalid values that Dkron accepts, such as null for an option, are ignored or corrected, and listed in `warnings`.
+        With `If-Match` or `If-None-Match`, they are errors. The same applies to PUT and PATCH.
       parameters:
       - {$ref: '#/components/parameters/Take'}
       - {$ref: '#/components/parameters/RunOnCreate'}
@@ -1586,6 +1586,7 @@ paths:
       x-needs: edit
       tags: [jobs]
       summary: Merge the body into the job (RFC 7396). null resets a field to its default.
+      description: An object for `executor_config.env` changes single variables, and null removes a variable.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       - {$ref: '#/components/parameters/Take'}
@@ -1919,8 +1920,8 @@ paths:
       operationId: changes
       x-needs: view
       tags: [jobs]
-      summary: Who changed the job's definition, when and how, newest first. The changes of a deleted job remain available until its history
-        is deleted.
+      summary: List the changes to a job's definition, newest first. The changes of a deleted job remain available until its history is
+        deleted.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       responses:
@@ -2703,7 +2704,8 @@ paths:
       x-needs: edit
       tags: [jobs]
       summary: Rename a job, with its history, dependents and silences. Its runs in flight continue.
-      description: Your roles must allow you to write the job under both names, and to edit its dependents.
+      description: Your roles must allow you to write the job under both names, and to edit its dependents. The request waits up to 10
+        seconds. If it then responds with 503, the rename still takes place.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       requestBody:
@@ -2841,7 +2843,7 @@ paths:
       operationId: getRun
       x-needs: view
       tags: [executions]
-      summary: How far a run has come, and its executions. Every run is found from the moment it is triggered.
+      summary: The state of a run, and its executions. A run is available from the moment it is triggered.
       description: An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is reused.
       parameters:
       - {$ref: '#/components/parameters/Job'}
@@ -2867,7 +2869,8 @@ paths:
       x-needs: view
       tags: [executions]
       summary: 'The chain to which a run belongs: the runs that led to it, and all steps that follow from those.'
-      description: Steps that the caller may not see are left out, and don't count for the chain's state.
+      description: Steps that the caller may not see are left out, and don't count for the chain's state. The search covers up to 1,000
+        steps and their newest 20,000 executions.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       - {$ref: '#/components/parameters/Run'}
@@ -3800,7 +3803,7 @@ paths:
       operationId: endPerson
       x-needs: admin
       tags: [access]
-      summary: End the sessions and signed links of somebody who leaves, and revoke the token of their name.
+      summary: 'Offboard a user: end their sessions and signed links, and revoke the token with their name.'
       parameters:
       - name: person
         description: The name under which the user's changes are recorded.
@@ -3868,7 +3871,7 @@ paths:
         required: true
         schema: {type: string, minLength: 1}
       - name: rid
-        description: Identifies the run, so that pings of overlapping runs are told apart.
+        description: Identifies the run, which separates overlapping runs and makes repeated pings harmless.
         in: query
         schema: {type: string, maxLength: 59, pattern: '^[A-Za-z0-9-]*$'}
       responses:
@@ -3898,7 +3901,7 @@ paths:
         required: true
         schema: {type: string, minLength: 1}
       - name: rid
-        description: Identifies the run, so that pings of overlapping runs are told apart.
+        description: Identifies the run, which separates overlapping runs and makes repeated pings harmless.
         in: query
         schema: {type: string, maxLength: 59, pattern: '^[A-Za-z0-9-]*$'}
       requestBody:
@@ -3940,7 +3943,7 @@ paths:
         required: true
         schema: {type: string, pattern: '^(start|fail|log|[0-9]{1,3})$'}
       - name: rid
-        description: Identifies the run, so that pings of overlapping runs are told apart.
+        description: Identifies the run, which separates overlapping runs and makes repeated pings harmless.
         in: query
         schema: {type: string, maxLength: 59, pattern: '^[A-Za-z0-9-]*$'}
       responses:
@@ -3976,7 +3979,7 @@ paths:
         required: true
         schema: {type: string, pattern: '^(start|fail|log|[0-9]{1,3})$'}
       - name: rid
-        description: Identifies the run, so that pings of overlapping runs are told apart.
+        description: Identifies the run, which separates overlapping runs and makes repeated pings harmless.
         in: query
         schema: {type: string, maxLength: 59, pattern: '^[A-Za-z0-9-]*$'}
       requestBody:
@@ -4139,7 +4142,7 @@ paths:
       operationId: roles
       x-needs: sign-in
       tags: [access]
-      summary: The roles, the built-in ones first. Only administrators see more than the built-in roles and their own.
+      summary: List the roles. Administrators see all of them, and other callers see the built-in roles and their own.
       responses:
         '200':
           description: OK.
@@ -4157,7 +4160,7 @@ paths:
       operationId: deleteRole
       x-needs: admin
       tags: [access]
-      summary: Delete a role that no token has. Returns the role as it was.
+      summary: Delete a role. This fails while a token has the role. Returns the deleted role.
       parameters:
       - name: role
         in: path
@@ -4181,7 +4184,7 @@ paths:
       operationId: role
       x-needs: sign-in
       tags: [access]
-      summary: A role.
+      summary: Get a role.
       parameters:
       - name: role
         in: path
@@ -4202,7 +4205,7 @@ paths:
       operationId: putRole
       x-needs: admin
       tags: [access]
-      summary: Create or replace a role. It counts at once for everybody who has it.
+      summary: Create or replace a role. The change applies immediately to everybody who has the role.
       parameters:
       - name: role
         in: path
@@ -4346,7 +4349,7 @@ paths:
       operationId: searchJobs
       x-needs: view
       tags: [jobs]
-      summary: The jobs that fit some words best.
+      summary: Search for jobs, with the best matches first.
       description: It finds the same jobs as `GET /v1/jobs?search=`. First come the jobs whose name or display name equals the text, then
         the jobs where it begins with the text, then the jobs where it has all the words.
       parameters:
@@ -4460,7 +4463,7 @@ paths:
       operationId: sessions
       x-needs: admin
       tags: [access]
-      summary: The open sessions of users who have signed in at the identity provider, newest first.
+      summary: List the active single sign-on sessions, newest first.
       responses:
         '200':
           description: OK.
@@ -4478,7 +4481,7 @@ paths:
       operationId: endSession
       x-needs: admin
       tags: [access]
-      summary: End a session. Returns the session, as it was.
+      summary: End a session. Returns the ended session.
       parameters:
       - name: session
         in: path
@@ -4551,7 +4554,7 @@ paths:
       operationId: signInOffer
       x-needs: nothing
       tags: [access]
-      summary: How users can sign in to the dashboard. Needs no token.
+      summary: List the ways to sign in to the dashboard. Needs no token.
       security:
       - {}
       responses:
@@ -4568,7 +4571,7 @@ paths:
       operationId: finishSignIn
       x-needs: nothing
       tags: [access]
-      summary: Begin a session for a browser that comes back from the identity provider. Needs no token.
+      summary: Start a session for a browser that returns from the identity provider. Needs no token.
       security:
       - {}
       parameters:
@@ -4632,7 +4635,7 @@ paths:
       operationId: startSignIn
       x-needs: nothing
       tags: [access]
-      summary: Send a browser to the identity provider. Needs no token.
+      summary: Redirect a browser to the identity provider. Needs no token.
       security:
       - {}
       parameters:
@@ -4660,10 +4663,10 @@ paths:
       operationId: signOut
       x-needs: sign-in
       tags: [access]
-      summary: End the session of the browser that sends this.
+      summary: Sign out, ending the caller's browser session.
       responses:
         '200':
-          description: Where the browser also ends its session at the identity provider; null if that has no such page.
+          description: The identity provider's logout URL, or null if it has none.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SignedOut'}
@@ -4942,9 +4945,10 @@ paths:
       operationId: timeline
       x-needs: view
       tags: [schedules]
-      summary: Past runs and fires to come as bars, in rows by job, node or concurrency group.
-      description: Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out. Nodes
-        are expected to stay as they are now. A response covers up to 50,000 executions, and 10,000 per row.
+      summary: Past and upcoming runs as bars, in rows by job, node or concurrency group.
+      description: Disabled jobs, shadows and jobs that run after others have no upcoming runs, and excluded fires are left out. Nodes
+        are expected to stay as they are now. A response covers up to 50,000 executions, and 10,000 per row. Past runs appear at their
+        scheduled time, so a backfill of older fires is not shown.
       parameters:
       - name: by
         in: query
@@ -5045,7 +5049,7 @@ paths:
       operationId: tokens
       x-needs: admin
       tags: [access]
-      summary: The tokens that administrators have made, by name. The tokens of the token file are not among them.
+      summary: List the API tokens, sorted by name. Tokens from the token file are not included.
       responses:
         '200':
           description: OK.
@@ -5062,8 +5066,8 @@ paths:
       operationId: createToken
       x-needs: admin
       tags: [access]
-      summary: Create a token. Only this response has its text.
-      description: A server that lets everybody in makes no tokens, because they would protect nothing.
+      summary: Create an API token. The token is shown only in this response.
+      description: Tokens begin with `dkron_`, and only their SHA-256 is stored. A server without authentication creates none.
       requestBody:
         content:
           application/json:
@@ -5101,7 +5105,7 @@ paths:
       operationId: revokeToken
       x-needs: admin
       tags: [access]
-      summary: Revoke a token. Its next request gets a 401 that says so, and its signed links end.
+      summary: Revoke a token. Requests with it get status 401 from now on, and its signed links stop working.
       parameters:
       - name: token
         description: The token's name.
@@ -5817,11 +5821,12 @@ components:
     Blackout:
       type: object
       properties:
-        start: {type: string, format: date-time, nullable: true}
-        end: {type: string, format: date-time, nullable: true}
-        schedule: {type: string, nullable: true}
-        duration: {type: string, nullable: true, default: 0s}
-        timezone: {type: string, maxLength: 1000, nullable: true, description: 'An IANA name. Empty: the job''s or calendar''s zone.'}
+        start: {type: string, format: date-time, nullable: true, description: When a one-off blackout begins.}
+        end: {type: string, format: date-time, nullable: true, description: When jobs may run again. A date needs a time of day.}
+        schedule: {type: string, nullable: true, description: When a recurring blackout begins.}
+        duration: {type: string, nullable: true, default: 0s, description: How long a recurring blackout lasts.}
+        timezone: {type: string, maxLength: 1000, nullable: true, description: An IANA time zone. The default is the job's or calendar's
+            zone.}
     Counterpart:
       type: object
       description: A job as its old scheduler has it.
@@ -5842,8 +5847,8 @@ components:
       type: object
       required: [schedule]
       properties:
-        schedule: {type: string, minLength: 1}
-        timezone: {type: string, maxLength: 1000, nullable: true, description: 'An IANA name. Empty: the job''s zone.'}
+        schedule: {type: string, minLength: 1, description: A schedule in any format.}
+        timezone: {type: string, maxLength: 1000, nullable: true, description: An IANA time zone. The default is the job's zone.}
         env:
           type: object
           maxProperties: 100
@@ -5853,19 +5858,21 @@ components:
     JobFields:
       type: object
       properties:
-        name: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: 'Lower-case letters (of any script), digits
-            0-9, `_` and `-`.'}
-        displayname: {type: string, maxLength: 1000, nullable: true}
-        timezone: {type: string, maxLength: 1000, nullable: true, description: 'An IANA name. Empty: the cluster''s zone.'}
-        schedule: {type: string, nullable: true, description: 'Five or six cron fields, `@every 10s`, `RRULE:...`, ...'}
+        name: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: 'The job''s unique name: up to 64 lower-case
+            letters (of any alphabet), digits, `_` and `-`.'}
+        displayname: {type: string, maxLength: 1000, nullable: true, description: A readable name for the dashboard.}
+        timezone: {type: string, maxLength: 1000, nullable: true, description: 'The IANA time zone of the schedule, such as `Europe/Berlin`.
+            The default is the cluster''s zone.'}
+        schedule: {type: string, nullable: true, description: 'When the job runs: a cron expression such as `30 2 * * *`, an interval such
+            as `@every 10s`, an RRULE, or `@manually`. It is required unless the job has `schedules`, has parents or is external.'}
         schedules:
           type: array
           items: {$ref: '#/components/schemas/ScheduleEntry'}
           maxItems: 20
           nullable: true
-          description: More schedules. The job fires when any of them does.
-        spread: {type: string, nullable: true, default: 0s, description: 'Delays every fire by the same number of seconds, up to this duration.
-            It is derived from the job''s name.'}
+          description: Additional schedules. If several fire at the same instant, the job runs once with all their variables.
+        spread: {type: string, nullable: true, default: 0s, description: Delays every fire by a fixed time of up to this duration. The delay
+            is derived from the job's name.}
         calendars:
           type: array
           items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
@@ -5877,46 +5884,54 @@ components:
           items: {$ref: '#/components/schemas/Blackout'}
           maxItems: 20
           nullable: true
-          description: Times when the job does not run.
+          description: Periods when the job does not run. Each has a `start` and an `end`, or a `schedule` and a `duration`.
         hash:
           type: string
           enum: [independent, dsari, null]
           nullable: true
           default: independent
-          description: How `H` in a schedule is derived from the job's name. `dsari` also reads the whole schedule as dsari does.
-        hash_id: {type: string, maxLength: 1000, nullable: true, description: 'Replaces the name where values are derived from it. For example,
-            the name that the job had in another system.'}
-        owner: {type: string, maxLength: 1000, nullable: true}
-        owner_email: {type: string, maxLength: 1000, nullable: true}
-        disabled: {type: boolean, nullable: true}
+          description: How `H` in a schedule is derived from the job's name.
+        hash_id: {type: string, maxLength: 1000, nullable: true, description: 'Replaces the name as the input for hashed schedules and `spread`.
+            A rename sets it to the old name, so that the job keeps its times.'}
+        owner: {type: string, maxLength: 1000, nullable: true, description: The person or team responsible for the job.}
+        owner_email: {type: string, maxLength: 1000, nullable: true, description: The address that receives notifications for the channel
+            `owner`.}
+        disabled: {type: boolean, nullable: true, description: 'Turns the schedule off, and skips the fires that are waiting. You can still
+            run the job manually.'}
         shadow: {type: boolean, nullable: true, description: 'Records when and where the job would run, but starts nothing and notifies
-            nobody.'}
+            nobody. Turning it on ends the job''s outage and backfill. If you omit this field, the stored value is kept.'}
         tags:
           type: object
           additionalProperties: {type: string, maxLength: 1000}
           maxProperties: 100
           nullable: true
-          description: The tags that a node must have to run the job. `VALUE:COUNT` picks COUNT of these nodes.
+          description: 'The tags that a node must have to run the job. `role: "web:2"` picks two nodes with the tag `role=web`. A job without
+            tags runs on every node.'
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
           maxProperties: 100
           nullable: true
-        retries: {type: integer, maximum: 100, minimum: 0, nullable: true}
+          description: Your own labels, for filters and folders. The dashboard shows URLs as links.
+        retries: {type: integer, maximum: 100, minimum: 0, nullable: true, description: How many times a failed or timed-out execution is
+            retried. A run that succeeds on a retry is a success.}
         retry:
           type: object
           properties:
-            initial: {type: string, nullable: true, default: 1s}
-            factor: {type: number, maximum: 100, minimum: 1, nullable: true, default: 2.0}
-            maximum: {type: string, nullable: true, default: 5m}
+            initial: {type: string, nullable: true, default: 1s, description: The delay before the first retry.}
+            factor: {type: number, maximum: 100, minimum: 1, nullable: true, default: 2.0, description: Each further delay is multiplied
+                by this number.}
+            maximum: {type: string, nullable: true, default: 5m, description: The longest delay.}
             'on':
               type: string
               enum: [same, any, null]
               nullable: true
               default: same
+              description: Where a retry runs.
           nullable: true
-        parent_job: {type: string, maxLength: 1000, nullable: true, description: 'Runs the job after each success of this one, as in Dkron.
-            `depends_on` can name several parents.'}
+          description: The backoff between attempts, and where retries run.
+        parent_job: {type: string, maxLength: 1000, nullable: true, description: 'Runs the job after each success of the named job, as in
+            Dkron. `depends_on` can name several parents.'}
         depends_on:
           type: object
           required: [parents]
@@ -5929,28 +5944,30 @@ components:
                 - type: object
                   required: [job]
                   properties:
-                    job: {type: string, maxLength: 1000, minLength: 1}
+                    job: {type: string, maxLength: 1000, minLength: 1, description: The parent's name.}
                     'on':
                       type: string
                       enum: [success, failure, completion, null]
                       nullable: true
                       default: success
+                      description: How the parent's run must end.
               maxItems: 20
               minItems: 1
+              description: The parent jobs, as names or objects. You can also write this list directly as `depends_on`.
             require:
               type: string
               enum: [all, any, null]
               nullable: true
               default: all
-              description: '`all`: one run of each parent together start one run. `any`: each run of a parent starts one.'
-            window: {type: string, nullable: true, default: 1d, description: 'With `all`: how far apart the parents'' runs may end to count
-                together, unless they have a common ancestor.'}
+              description: Whether the job waits for `all` parents, or runs after `any` of them.
+            window: {type: string, nullable: true, default: 1d, description: 'With `require: all`, how far apart the runs of parents without
+                a common ancestor may end.'}
             match:
               type: string
               enum: [oldest, newest, null]
               nullable: true
               default: oldest
-              description: 'With `all`: whether the `oldest` or the `newest` waiting run is used, of parents without a common ancestor.'
+              description: 'With `require: all`, which waiting run is used if the parents have no common ancestor.'
           nullable: true
           description: The parents whose runs start the job, instead of `parent_job` or a schedule.
         processors:
@@ -5968,40 +5985,46 @@ components:
           enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace, '', null]
           nullable: true
           default: allow
-          description: What happens when a run is due while an earlier one is in flight. Empty means `allow`, and is shown as sent.
-        executor: {type: string, maxLength: 1000, nullable: true, description: 'What kind of work the job is: `shell`, `http` or another
-            of `GET /v1/executors`. `external`: the job runs elsewhere, and its hosts report the runs.'}
+          description: What happens when a run is due while an earlier run is still active. An empty value means `allow`.
+        executor: {type: string, maxLength: 1000, nullable: true, description: 'What runs the job: `shell`, `http` or another name from
+            `dkron executor list`. With `external`, another scheduler runs the job and reports the results.'}
         executor_config:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
           maxProperties: 100
           nullable: true
-          description: The executor's options, as text. Each executor has a schema of them, such as `ShellOptions`.
-        ephemeral: {type: boolean, nullable: true, description: Deletes the job after its first success.}
-        starts_at: {type: string, format: date-time, nullable: true}
-        expires_at: {type: string, format: date-time, nullable: true}
+          description: The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings.
+        ephemeral: {type: boolean, nullable: true, description: Deletes the job after its first success. The setting `retention-ephemeral`
+            says how long its history stays.}
+        starts_at: {type: string, format: date-time, nullable: true, description: The earliest time at which the schedule fires.}
+        expires_at: {type: string, format: date-time, nullable: true, description: The latest time at which the schedule fires. A date needs
+            a time of day.}
         catchup:
           type: object
           properties:
-            window: {type: string, nullable: true, default: 1m}
+            window: {type: string, nullable: true, default: 1m, description: How late a fire may start before it is missed. This doesn't
+                limit retries or queued runs.}
             policy:
               type: string
               enum: [all, latest, none, null]
               nullable: true
               default: all
+              description: Which late fires run. A delay of up to a second counts as on time.
           nullable: true
-        queue_limit: {type: integer, maximum: 1000, minimum: 1, nullable: true, default: 100, description: 'How many of the job''s runs
-            may wait at a time, whatever they wait for.'}
+          description: What happens to fires that could not start on time, for example because the cluster was down.
+        queue_limit: {type: integer, maximum: 1000, minimum: 1, nullable: true, default: 100, description: How many of the job's runs may
+            wait at a time. Further runs are skipped.}
         concurrency_groups:
           type: array
           items: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
           maxItems: 10
           nullable: true
-          description: Each run holds a slot in one of these groups while it is in flight, and waits until one has a free slot.
+          description: Limits shared with other jobs. A run waits for a slot in any one of these groups, and holds it until its last retry
+            has ended. An undefined group has one slot.
         priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Runs with the highest priority go first when
             they wait for a concurrency group, or when the cluster is behind.'}
         wait_for_target: {type: string, nullable: true, default: 0s, description: 'How long a run waits for a node with the job''s tags.
-            0s: as long as `catchup` allows, and only if such a node is expected back.'}
+            With `0s`, it waits as long as `catchup` allows, and is skipped at once if no such node is expected back.'}
         retention:
           type: object
           properties:
@@ -6011,7 +6034,7 @@ components:
               - type: string
                 enum: [none]
               description: How many runs to keep.
-            age: {type: string, nullable: true}
+            age: {type: string, nullable: true, description: How long to keep runs.}
             size: {type: string, nullable: true, description: 'How much output to keep, such as 500MB.'}
             failed_count:
               anyOf:
@@ -6019,41 +6042,41 @@ components:
               - type: string
                 enum: [none]
               description: How many failed runs to keep.
-            failed_age: {type: string, nullable: true}
+            failed_age: {type: string, nullable: true, description: How long to keep failed runs.}
             output: {type: string, nullable: true, description: 'How much of each output to keep, from its end.'}
           nullable: true
-          description: How much of the job's history is kept.
+          description: How much of the job's history is kept. Each limit defaults to the servers' setting, and can be `none`.
         notify: {$ref: '#/components/schemas/NotifyFields'}
         grace: {type: string, nullable: true, default: 1m, description: 'How late a run may start before that counts as a failure. For an
             external job: how late it may report.'}
-        expected: {type: string, nullable: true, default: 0s, description: 'How long a run may take before that counts as a failure. 0s:
-            far longer than earlier runs.'}
+        expected: {type: string, nullable: true, default: 0s, description: 'How long a run may take before an alert is sent. With `0s`,
+            the limit is derived from earlier runs.'}
         parameters:
           type: array
           items:
             type: object
             required: [name]
             properties:
-              name: {type: string, maxLength: 1000, pattern: '^[A-Za-z_][A-Za-z0-9_]*$'}
+              name: {type: string, maxLength: 1000, pattern: '^[A-Za-z_][A-Za-z0-9_]*$', description: The name of the environment variable.}
               type:
                 type: string
                 enum: [string, integer, number, boolean, null]
                 nullable: true
                 default: string
-              default: {description: 'A string, or a JSON value of the parameter''s type.'}
+                description: The type against which values are checked when a run is triggered.
+              default: {description: The value if the trigger gives none. It is required if the job also runs on a schedule or after parents.}
               choices:
                 type: array
                 items: {}
                 maxItems: 100
                 nullable: true
-                description: 'The allowed values. Empty: any value of the type.'
-              description: {type: string, maxLength: 1000, nullable: true}
+                description: The allowed values. By default, any value of the type is allowed.
+              description: {type: string, maxLength: 1000, nullable: true, description: Help for the people who run the job.}
           maxItems: 100
           nullable: true
-          description: Variables that are set in every run's environment, to the values given by its trigger or to their defaults. If the
-            job also runs without triggers, each needs a default.
-        notes: {type: string, maxLength: 20000, nullable: true, description: 'What users should know about the job, such as what to do when
-            it fails. In Markdown.'}
+          description: Typed inputs that a trigger can set. Runs receive them as environment variables.
+        notes: {type: string, maxLength: 20000, nullable: true, description: 'A runbook in Markdown, such as what to do when the job fails.
+            The dashboard shows it.'}
         intended:
           type: array
           items: {type: string, maxLength: 1000}
@@ -6066,19 +6089,21 @@ components:
       type: object
       required: [name, executor]
       properties:
-        name: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: 'Lower-case letters (of any script), digits
-            0-9, `_` and `-`.'}
-        displayname: {type: string, maxLength: 1000, nullable: true}
-        timezone: {type: string, maxLength: 1000, nullable: true, description: 'An IANA name. Empty: the cluster''s zone.'}
-        schedule: {type: string, nullable: true, description: 'Five or six cron fields, `@every 10s`, `RRULE:...`, ...'}
+        name: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: 'The job''s unique name: up to 64 lower-case
+            letters (of any alphabet), digits, `_` and `-`.'}
+        displayname: {type: string, maxLength: 1000, nullable: true, description: A readable name for the dashboard.}
+        timezone: {type: string, maxLength: 1000, nullable: true, description: 'The IANA time zone of the schedule, such as `Europe/Berlin`.
+            The default is the cluster''s zone.'}
+        schedule: {type: string, nullable: true, description: 'When the job runs: a cron expression such as `30 2 * * *`, an interval such
+            as `@every 10s`, an RRULE, or `@manually`. It is required unless the job has `schedules`, has parents or is external.'}
         schedules:
           type: array
           items: {$ref: '#/components/schemas/ScheduleEntry'}
           maxItems: 20
           nullable: true
-          description: More schedules. The job fires when any of them does.
-        spread: {type: string, nullable: true, default: 0s, description: 'Delays every fire by the same number of seconds, up to this duration.
-            It is derived from the job''s name.'}
+          description: Additional schedules. If several fire at the same instant, the job runs once with all their variables.
+        spread: {type: string, nullable: true, default: 0s, description: Delays every fire by a fixed time of up to this duration. The delay
+            is derived from the job's name.}
         calendars:
           type: array
           items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
@@ -6090,46 +6115,54 @@ components:
           items: {$ref: '#/components/schemas/Blackout'}
           maxItems: 20
           nullable: true
-          description: Times when the job does not run.
+          description: Periods when the job does not run. Each has a `start` and an `end`, or a `schedule` and a `duration`.
         hash:
           type: string
           enum: [independent, dsari, null]
           nullable: true
           default: independent
-          description: How `H` in a schedule is derived from the job's name. `dsari` also reads the whole schedule as dsari does.
-        hash_id: {type: string, maxLength: 1000, nullable: true, description: 'Replaces the name where values are derived from it. For example,
-            the name that the job had in another system.'}
-        owner: {type: string, maxLength: 1000, nullable: true}
-        owner_email: {type: string, maxLength: 1000, nullable: true}
-        disabled: {type: boolean, nullable: true}
+          description: How `H` in a schedule is derived from the job's name.
+        hash_id: {type: string, maxLength: 1000, nullable: true, description: 'Replaces the name as the input for hashed schedules and `spread`.
+            A rename sets it to the old name, so that the job keeps its times.'}
+        owner: {type: string, maxLength: 1000, nullable: true, description: The person or team responsible for the job.}
+        owner_email: {type: string, maxLength: 1000, nullable: true, description: The address that receives notifications for the channel
+            `owner`.}
+        disabled: {type: boolean, nullable: true, description: 'Turns the schedule off, and skips the fires that are waiting. You can still
+            run the job manually.'}
         shadow: {type: boolean, nullable: true, description: 'Records when and where the job would run, but starts nothing and notifies
-            nobody.'}
+            nobody. Turning it on ends the job''s outage and backfill. If you omit this field, the stored value is kept.'}
         tags:
           type: object
           additionalProperties: {type: string, maxLength: 1000}
           maxProperties: 100
           nullable: true
-          description: The tags that a node must have to run the job. `VALUE:COUNT` picks COUNT of these nodes.
+          description: 'The tags that a node must have to run the job. `role: "web:2"` picks two nodes with the tag `role=web`. A job without
+            tags runs on every node.'
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
           maxProperties: 100
           nullable: true
-        retries: {type: integer, maximum: 100, minimum: 0, nullable: true}
+          description: Your own labels, for filters and folders. The dashboard shows URLs as links.
+        retries: {type: integer, maximum: 100, minimum: 0, nullable: true, description: How many times a failed or timed-out execution is
+            retried. A run that succeeds on a retry is a success.}
         retry:
           type: object
           properties:
-            initial: {type: string, nullable: true, default: 1s}
-            factor: {type: number, maximum: 100, minimum: 1, nullable: true, default: 2.0}
-            maximum: {type: string, nullable: true, default: 5m}
+            initial: {type: string, nullable: true, default: 1s, description: The delay before the first retry.}
+            factor: {type: number, maximum: 100, minimum: 1, nullable: true, default: 2.0, description: Each further delay is multiplied
+                by this number.}
+            maximum: {type: string, nullable: true, default: 5m, description: The longest delay.}
             'on':
               type: string
               enum: [same, any, null]
               nullable: true
               default: same
+              description: Where a retry runs.
           nullable: true
-        parent_job: {type: string, maxLength: 1000, nullable: true, description: 'Runs the job after each success of this one, as in Dkron.
-            `depends_on` can name several parents.'}
+          description: The backoff between attempts, and where retries run.
+        parent_job: {type: string, maxLength: 1000, nullable: true, description: 'Runs the job after each success of the named job, as in
+            Dkron. `depends_on` can name several parents.'}
         depends_on:
           type: object
           required: [parents]
@@ -6142,28 +6175,30 @@ components:
                 - type: object
                   required: [job]
                   properties:
-                    job: {type: string, maxLength: 1000, minLength: 1}
+                    job: {type: string, maxLength: 1000, minLength: 1, description: The parent's name.}
                     'on':
                       type: string
                       enum: [success, failure, completion, null]
                       nullable: true
                       default: success
+                      description: How the parent's run must end.
               maxItems: 20
               minItems: 1
+              description: The parent jobs, as names or objects. You can also write this list directly as `depends_on`.
             require:
               type: string
               enum: [all, any, null]
               nullable: true
               default: all
-              description: '`all`: one run of each parent together start one run. `any`: each run of a parent starts one.'
-            window: {type: string, nullable: true, default: 1d, description: 'With `all`: how far apart the parents'' runs may end to count
-                together, unless they have a common ancestor.'}
+              description: Whether the job waits for `all` parents, or runs after `any` of them.
+            window: {type: string, nullable: true, default: 1d, description: 'With `require: all`, how far apart the runs of parents without
+                a common ancestor may end.'}
             match:
               type: string
               enum: [oldest, newest, null]
               nullable: true
               default: oldest
-              description: 'With `all`: whether the `oldest` or the `newest` waiting run is used, of parents without a common ancestor.'
+              description: 'With `require: all`, which waiting run is used if the parents have no common ancestor.'
           nullable: true
           description: The parents whose runs start the job, instead of `parent_job` or a schedule.
         processors:
@@ -6181,40 +6216,46 @@ components:
           enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace, '', null]
           nullable: true
           default: allow
-          description: What happens when a run is due while an earlier one is in flight. Empty means `allow`, and is shown as sent.
-        executor: {type: string, maxLength: 1000, nullable: true, description: 'What kind of work the job is: `shell`, `http` or another
-            of `GET /v1/executors`. `external`: the job runs elsewhere, and its hosts report the runs.'}
+          description: What happens when a run is due while an earlier run is still active. An empty value means `allow`.
+        executor: {type: string, maxLength: 1000, nullable: true, description: 'What runs the job: `shell`, `http` or another name from
+            `dkron executor list`. With `external`, another scheduler runs the job and reports the results.'}
         executor_config:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
           maxProperties: 100
           nullable: true
-          description: The executor's options, as text. Each executor has a schema of them, such as `ShellOptions`.
-        ephemeral: {type: boolean, nullable: true, description: Deletes the job after its first success.}
-        starts_at: {type: string, format: date-time, nullable: true}
-        expires_at: {type: string, format: date-time, nullable: true}
+          description: The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings.
+        ephemeral: {type: boolean, nullable: true, description: Deletes the job after its first success. The setting `retention-ephemeral`
+            says how long its history stays.}
+        starts_at: {type: string, format: date-time, nullable: true, description: The earliest time at which the schedule fires.}
+        expires_at: {type: string, format: date-time, nullable: true, description: The latest time at which the schedule fires. A date needs
+            a time of day.}
         catchup:
           type: object
           properties:
-            window: {type: string, nullable: true, default: 1m}
+            window: {type: string, nullable: true, default: 1m, description: How late a fire may start before it is missed. This doesn't
+                limit retries or queued runs.}
             policy:
               type: string
               enum: [all, latest, none, null]
               nullable: true
               default: all
+              description: Which late fires run. A delay of up to a second counts as on time.
           nullable: true
-        queue_limit: {type: integer, maximum: 1000, minimum: 1, nullable: true, default: 100, description: 'How many of the job''s runs
-            may wait at a time, whatever they wait for.'}
+          description: What happens to fires that could not start on time, for example because the cluster was down.
+        queue_limit: {type: integer, maximum: 1000, minimum: 1, nullable: true, default: 100, description: How many of the job's runs may
+            wait at a time. Further runs are skipped.}
         concurrency_groups:
           type: array
           items: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
           maxItems: 10
           nullable: true
-          description: Each run holds a slot in one of these groups while it is in flight, and waits until one has a free slot.
+          description: Limits shared with other jobs. A run waits for a slot in any one of these groups, and holds it until its last retry
+            has ended. An undefined group has one slot.
         priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Runs with the highest priority go first when
             they wait for a concurrency group, or when the cluster is behind.'}
         wait_for_target: {type: string, nullable: true, default: 0s, description: 'How long a run waits for a node with the job''s tags.
-            0s: as long as `catchup` allows, and only if such a node is expected back.'}
+            With `0s`, it waits as long as `catchup` allows, and is skipped at once if no such node is expected back.'}
         retention:
           type: object
           properties:
@@ -6224,7 +6265,7 @@ components:
               - type: string
                 enum: [none]
               description: How many runs to keep.
-            age: {type: string, nullable: true}
+            age: {type: string, nullable: true, description: How long to keep runs.}
             size: {type: string, nullable: true, description: 'How much output to keep, such as 500MB.'}
             failed_count:
               anyOf:
@@ -6232,41 +6273,41 @@ components:
               - type: string
                 enum: [none]
               description: How many failed runs to keep.
-            failed_age: {type: string, nullable: true}
+            failed_age: {type: string, nullable: true, description: How long to keep failed runs.}
             output: {type: string, nullable: true, description: 'How much of each output to keep, from its end.'}
           nullable: true
-          description: How much of the job's history is kept.
+          description: How much of the job's history is kept. Each limit defaults to the servers' setting, and can be `none`.
         notify: {$ref: '#/components/schemas/NotifyFields'}
         grace: {type: string, nullable: true, default: 1m, description: 'How late a run may start before that counts as a failure. For an
             external job: how late it may report.'}
-        expected: {type: string, nullable: true, default: 0s, description: 'How long a run may take before that counts as a failure. 0s:
-            far longer than earlier runs.'}
+        expected: {type: string, nullable: true, default: 0s, description: 'How long a run may take before an alert is sent. With `0s`,
+            the limit is derived from earlier runs.'}
         parameters:
           type: array
           items:
             type: object
             required: [name]
             properties:
-              name: {type: string, maxLength: 1000, pattern: '^[A-Za-z_][A-Za-z0-9_]*$'}
+              name: {type: string, maxLength: 1000, pattern: '^[A-Za-z_][A-Za-z0-9_]*$', description: The name of the environment variable.}
               type:
                 type: string
                 enum: [string, integer, number, boolean, null]
                 nullable: true
                 default: string
-              default: {description: 'A string, or a JSON value of the parameter''s type.'}
+                description: The type against which values are checked when a run is triggered.
+              default: {description: The value if the trigger gives none. It is required if the job also runs on a schedule or after parents.}
               choices:
                 type: array
                 items: {}
                 maxItems: 100
                 nullable: true
-                description: 'The allowed values. Empty: any value of the type.'
-              description: {type: string, maxLength: 1000, nullable: true}
+                description: The allowed values. By default, any value of the type is allowed.
+              description: {type: string, maxLength: 1000, nullable: true, description: Help for the people who run the job.}
           maxItems: 100
           nullable: true
-          description: Variables that are set in every run's environment, to the values given by its trigger or to their defaults. If the
-            job also runs without triggers, each needs a default.
-        notes: {type: string, maxLength: 20000, nullable: true, description: 'What users should know about the job, such as what to do when
-            it fails. In Markdown.'}
+          description: Typed inputs that a trigger can set. Runs receive them as environment variables.
+        notes: {type: string, maxLength: 20000, nullable: true, description: 'A runbook in Markdown, such as what to do when the job fails.
+            The dashboard shows it.'}
         intended:
           type: array
           items: {type: string, maxLength: 1000}
@@ -6506,8 +6547,8 @@ components:
           items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
           maxItems: 20
           nullable: true
-          description: 'Names of channels, or `owner` for mail to `owner_email`. An empty list: nobody. Missing: the channels whose rules
-            match the job, or else the default ones.'
+          description: Names of channels, or `owner` for mail to `owner_email`. An empty list notifies nobody. Without this field, the channels
+            whose rules match the job are used, or else the default channels.
         'on':
           type: array
           items:
@@ -6516,24 +6557,26 @@ components:
           maxItems: 3
           nullable: true
           default: [failure, recovery]
-        every: {type: string, nullable: true, default: 1d, description: 'How often to remind that the job still fails. 0s: never.'}
+          description: The events that cause a notification.
+        every: {type: string, nullable: true, default: 1d, description: How often to send a reminder while the job still fails. `0s` turns
+            reminders off.}
         after: {type: string, maxLength: 1000, nullable: true, description: 'How many runs in a row must fail before a notification is sent,
-            such as 3, or for how long the job must be broken, such as 20m. Empty: the first failure is reported.'}
+            such as `3`, or for how long the job must be failing, such as `20m`. By default, the first failure is reported.'}
         level:
           type: string
           enum: [normal, urgent, null]
           nullable: true
           default: normal
-          description: '`urgent` may wake users: neither quiet hours nor rate limits hold its messages back.'
+          description: Whether quiet hours and rate limits can delay the job's notifications.
         escalate: {$ref: '#/components/schemas/EscalationFields'}
-        output: {type: boolean, nullable: true, description: 'Whether the recipients that are reached by mail get the output of every run
-            that prints something, as with cron.'}
+        output: {type: boolean, nullable: true, description: 'Sends the output of every run that prints something to the mail recipients,
+            like cron''s `MAILTO`.'}
       nullable: true
-      description: Who is notified about the job, and of which events.
+      description: Who is notified about the job, and of which events. A list of channels is short for `to`.
     EscalationFields:
       type: object
       properties:
-        after: {type: string, nullable: true, default: 30m, description: The time since the message.}
+        after: {type: string, nullable: true, default: 30m, description: How long to wait after the notification.}
         to:
           type: array
           items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
@@ -6549,8 +6592,8 @@ components:
       properties:
         image: {type: string, x-type: text, description: 'The image, such as alpine:3.20.'}
         command: {type: string, x-type: command, description: 'The command and its arguments. Default: the image''s.'}
-        shell: {type: string, x-type: boolean, description: 'Runs the command by the image''s /bin/sh instead of its entrypoint. Only then
-            do pipes, > and && work.'}
+        shell: {type: string, x-type: boolean, description: 'Runs the command with the image''s /bin/sh instead of its entrypoint. Needed
+            for pipes, > and &&. Write the command as text, not as a list.'}
         entrypoint: {type: string, x-type: command, description: Replaces the image's entrypoint.}
         env: {type: string, x-type: map, description: Environment variables.}
         volumes: {type: string, x-type: list, description: 'Mounts as SOURCE:TARGET or SOURCE:TARGET:ro. The source is a path on the host,
@@ -6559,21 +6602,24 @@ components:
         working_dir: {type: string, x-type: text, description: 'The working directory. Default: the image''s.'}
         network: {type: string, x-type: text, description: 'A network''s name, host or none. Default: the engine''s.'}
         mem_limit: {type: string, x-type: size, description: The most memory that the container may use.}
-        cpus: {type: string, x-type: number, description: 'How many processors it may use, such as 0.5.'}
-        pids_limit: {type: string, x-type: integer, description: How many processes it may have.}
+        cpus: {type: string, x-type: number, description: 'How many CPUs the container may use, such as 0.5.'}
+        pids_limit: {type: string, x-type: integer, description: How many processes the container may have.}
         pull_policy:
           type: string
           x-type: text
           enum: [missing, always, never]
           default: missing
           description: When to pull the image.
-        registry_user: {type: string, x-type: text, description: 'The user for the image''s registry. Default: the node''s own login.'}
+        registry_user: {type: string, x-type: text, description: 'The user for the image''s registry. Default: the agent user''s docker
+            login.'}
         registry_password: {type: string, x-type: secret, description: 'The password or token for the registry. Write it as {secret: NAME}.'}
-        name: {type: string, x-type: text, description: 'The container''s name. Default: one that begins with dkron-.'}
-        init: {type: string, x-type: boolean, description: 'Adds a small first process, which passes signals on and reaps processes.'}
-        tty: {type: string, x-type: boolean, description: Gives the container a terminal.}
-        host: {type: string, x-type: text, description: 'The engine: unix://PATH or tcp://HOST:PORT. Default: the node''s.'}
-        timeout: {type: string, x-type: duration, description: 'How long a run may take. None: as long as it wants.'}
+        name: {type: string, x-type: text, description: The container's name. The default begins with dkron-.}
+        init: {type: string, x-type: boolean, description: 'Adds an init process that forwards signals. Without it, a shell ignores the
+            stop signal.'}
+        tty: {type: string, x-type: boolean, description: 'Gives the container a terminal, which keeps stdout and stderr in order.'}
+        host: {type: string, x-type: text, description: 'The engine: unix://PATH or tcp://HOST:PORT. Default: the agent''s DOCKER_HOST,
+            or the usual sockets.'}
+        timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     EcsOptions:
@@ -6581,12 +6627,14 @@ components:
       description: Runs a task in Amazon ECS, with the node's credentials.
       properties:
         taskdefName: {type: string, x-type: text, description: 'A task definition in ECS: FAMILY, FAMILY:REVISION or its ARN.'}
-        taskdefBody: {type: string, x-type: text, description: 'A task definition in JSON or YAML, instead of taskdefName.'}
+        taskdefBody: {type: string, x-type: text, description: 'A task definition in JSON or YAML, instead of taskdefName. It is registered
+            only if it has changed.'}
         region: {type: string, x-type: text, description: 'The region. Default: the node''s.'}
         cluster: {type: string, x-type: text, default: default, description: The cluster's name or ARN.}
         service: {type: string, x-type: text, description: 'The container that gets overrides and the variables. Default: the first.'}
-        overrides: {type: string, x-type: list, description: 'Replaces the container''s command: a list, or words between commas.'}
-        shell: {type: string, x-type: boolean, description: 'Runs overrides by the image''s /bin/sh. Only then do pipes, > and && work.'}
+        overrides: {type: string, x-type: list, description: 'Replaces the container''s command: a list, or comma-separated words.'}
+        shell: {type: string, x-type: boolean, description: 'Runs overrides with the image''s /bin/sh. Needed for pipes, > and &&. ECS can''t
+            replace an entrypoint, so an entrypoint must execute its arguments.'}
         env: {type: string, x-type: map, description: Environment variables.}
         fargate: {type: string, x-type: boolean, description: 'Runs the task on Fargate. Default: where the cluster puts it.'}
         subnet: {type: string, x-type: list, description: 'The subnets, for the network mode awsvpc.'}
@@ -6600,8 +6648,9 @@ components:
           default: NONE
           description: Whether the task gets the tags of its definition.
         enableExecuteCommand: {type: string, x-type: boolean, description: Allows ECS Exec in the task's containers.}
-        maxAttempts: {type: string, x-type: integer, description: 'Stops the task after this many times 6 s. None: only timeout does.'}
-        timeout: {type: string, x-type: duration, description: 'How long a run may take. None: as long as it wants.'}
+        maxAttempts: {type: string, x-type: integer, description: 'A time limit for the task, in units of 6 seconds. Default: only timeout
+            applies.'}
+        timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     GcppubsubOptions:
@@ -6614,7 +6663,7 @@ components:
         data: {type: string, x-type: text, description: 'The message, in base64.'}
         attributes: {type: string, x-type: map, description: The attributes of the message.}
         orderingKey: {type: string, x-type: text, description: Messages with the same key are delivered in order.}
-        credentials: {type: string, x-type: secret, description: 'The key of a service account, in JSON. None: the node''s credentials.'}
+        credentials: {type: string, x-type: secret, description: 'A service account key in JSON. Default: the node''s, such as GOOGLE_APPLICATION_CREDENTIALS.'}
         timeout: {type: string, x-type: duration, default: 15s, description: How long Pub/Sub may take to confirm the message.}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
@@ -6626,11 +6675,11 @@ components:
         url: {type: string, x-type: text, description: 'The server and the method: HOST:PORT/PACKAGE.SERVICE/METHOD.'}
         body: {type: string, x-type: text, description: 'The request, in JSON.'}
         headers: {type: string, x-type: list, description: 'Metadata as "name: value".'}
-        expectCode: {type: string, x-type: integer, description: 'The status code that means success. None: 0, which is OK.'}
+        expectCode: {type: string, x-type: integer, description: 'The status code that means success. Default: 0 (OK).'}
         expectBody: {type: string, x-type: text, description: 'A regular expression. The response, in JSON, must contain a match.'}
         tlsEnable: {type: string, x-type: boolean, description: Encrypts the connection.}
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
-        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with its key.}
+        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with the client's key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
         timeout: {type: string, x-type: duration, default: 30s, description: How long the call may take.}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
@@ -6642,22 +6691,22 @@ components:
       properties:
         method: {type: string, x-type: text, description: 'The method, such as GET or POST.'}
         url: {type: string, x-type: text, description: Where to send the request.}
-        headers: {type: string, x-type: list, description: 'Headers as "Name: value". An object has their names as keys.'}
-        body: {type: string, x-type: text, description: The body. An object is sent as JSON.}
-        timeout: {type: string, x-type: duration, default: 30s, description: How long the whole exchange may take.}
-        expectCode: {type: string, x-type: list, description: 'Status codes that mean success, such as 200,201. None: any 2xx.'}
+        headers: {type: string, x-type: list, description: 'Headers, as a list of "Name: value" or as an object.'}
+        body: {type: string, x-type: text, description: 'The body. An object or list is sent as JSON, by default as application/json.'}
+        timeout: {type: string, x-type: duration, default: 30s, description: The time limit for the request and response.}
+        expectCode: {type: string, x-type: list, description: 'Status codes that mean success, such as 200,201. Default: 2xx.'}
         expectBody: {type: string, x-type: text, description: A regular expression. The response's body must contain a match.}
         debug: {type: string, x-type: boolean, description: Writes the response's headers to the node's log.}
         tlsNoVerifyPeer: {type: string, x-type: boolean, description: Accepts any certificate.}
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
-        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with its key.}
+        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with the client's private key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
-        tlsRootCAs: {type: string, x-type: text, description: 'The content of such a file, so that the nodes need none.'}
+        tlsRootCAs: {type: string, x-type: text, description: 'The CAs to trust as PEM text, so that the nodes need no file.'}
         noProxy: {type: string, x-type: boolean, description: 'Connects directly, even if the agent''s environment names a proxy.'}
-        signingSecret: {type: string, x-type: secret, description: 'Signs each call as Standard Webhooks specifies: one whsec_ secret, or
-            several with blanks between them.'}
-        maxCallsPerHost: {type: string, x-type: integer, description: 'The call waits while its node has this many in flight to the same
-            host, from jobs with this option.'}
+        signingSecret: {type: string, x-type: secret, description: Signs each call as Standard Webhooks specifies. A secret is whsec_ followed
+            by 24 to 64 bytes in base64. Separate several secrets with spaces.}
+        maxCallsPerHost: {type: string, x-type: integer, description: 'Limits each node''s concurrent calls to this host and port, among
+            jobs with this option. Further calls wait in order, and their timeout starts when they are sent.'}
     KafkaOptions:
       type: object
       description: Sends a message to a topic of Kafka.
@@ -6677,13 +6726,13 @@ components:
           x-type: text
           enum: [plain, sha256, sha512]
           default: sha512
-          description: 'How the password is proved. plain sends it: use TLS, too.'
-        idempotent: {type: string, x-type: boolean, default: 'true', description: Lets the broker drop a message that the run has to send
-            again. Some brokers don't allow it.}
+          description: The SASL mechanism. plain sends the password, so use it with TLS.
+        idempotent: {type: string, x-type: boolean, default: 'true', description: Prevents duplicates within a run. Turn it off if the broker
+            refuses idempotent producers. Brokers before 2.8 require the IdempotentWrite permission.}
         debug: {type: string, x-type: boolean, description: Adds the log of the connection to the output.}
         tlsInsecureSkipVerify: {type: string, x-type: boolean, description: Accepts any certificate of a broker.}
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
-        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with its key.}
+        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with the client's key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
         timeout: {type: string, x-type: duration, default: 30s, description: How long it may take until the broker has confirmed the message.}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
@@ -6694,17 +6743,17 @@ components:
       properties:
         image: {type: string, x-type: text, description: 'The image, such as alpine:3.20. For more than one container, write a template
             instead.'}
-        command: {type: string, x-type: command, description: 'The command and its arguments. Default: the image''s.'}
-        shell: {type: string, x-type: boolean, description: 'Runs the command by the image''s /bin/sh. Only then do pipes, > and && work.'}
+        command: {type: string, x-type: command, description: 'The command and its arguments, which replace the image''s entrypoint.'}
+        shell: {type: string, x-type: boolean, description: 'Runs the command with the image''s /bin/sh. Needed for pipes, > and &&.'}
         env: {type: string, x-type: map, description: 'Environment variables, also for the containers of a template.'}
         mem_limit: {type: string, x-type: size, description: The most memory that the container may use.}
-        cpus: {type: string, x-type: number, description: 'How many processors it may use, such as 0.5.'}
+        cpus: {type: string, x-type: number, description: 'How many CPUs the container may use, such as 0.5.'}
         template: {type: string, x-type: text, description: 'A Job, a pod template or a pod''s spec, in YAML or JSON, instead of an image.'}
         template_file: {type: string, x-type: text, description: The path of a template on the node.}
         namespace: {type: string, x-type: text, description: 'Where the Job is created. Default: the template''s, else the agent''s.'}
         start_timeout: {type: string, x-type: duration, default: 10m, description: 'How long the pod may take to start: to find a node and
             pull its images.'}
-        timeout: {type: string, x-type: duration, description: 'How long a run may take. None: as long as it wants.'}
+        timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     NatsOptions:
@@ -6723,7 +6772,7 @@ components:
         debug: {type: string, x-type: boolean, description: Adds the log of the connection to the output.}
         tlsInsecureSkipVerify: {type: string, x-type: boolean, description: Accepts any certificate of a broker.}
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
-        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with its key.}
+        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with the client's key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
         timeout: {type: string, x-type: duration, default: 30s, description: How long it may take until the broker has confirmed the message.}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
@@ -6737,7 +6786,7 @@ components:
             \ that answers is used."}
         userName: {type: string, x-type: text, description: 'The user, instead of the URL''s.'}
         password: {type: string, x-type: secret, description: 'The user''s password, instead of the URL''s.'}
-        exchange: {type: string, x-type: text, description: 'The exchange. None: the message goes straight to the queue.'}
+        exchange: {type: string, x-type: text, description: 'The exchange. By default, the message goes straight to the queue.'}
         queue.name: {type: string, x-type: text, description: 'The queue; with an exchange, the routing key.'}
         queue.create: {type: string, x-type: boolean, description: Creates the queue if it doesn't exist.}
         queue.durable: {type: string, x-type: boolean, description: The created queue survives a restart of RabbitMQ.}
@@ -6752,13 +6801,13 @@ components:
           enum: ['0', '1', '2']
           default: '0'
           description: '2: the message survives a restart in a durable queue.'
-        message.messageId: {type: string, x-type: text, description: 'The message''s id. None: a random one.'}
+        message.messageId: {type: string, x-type: text, description: 'The message''s id. Default: random.'}
         message.headers: {type: string, x-type: map, description: The message's headers.}
         mandatory: {type: string, x-type: boolean, default: 'true', description: Whether the run fails if no queue gets the message.}
         debug: {type: string, x-type: boolean, description: Adds the log of the connection to the output.}
         tlsInsecureSkipVerify: {type: string, x-type: boolean, description: Accepts any certificate of a broker.}
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
-        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with its key.}
+        tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with the client's key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
         timeout: {type: string, x-type: duration, default: 30s, description: How long it may take until the broker has confirmed the message.}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
@@ -6767,11 +6816,11 @@ components:
       type: object
       description: Runs a command on the node.
       properties:
-        command: {type: string, x-type: text, description: 'Split into words as in a shell, and run directly. A list has the words themselves.'}
-        script: {type: string, x-type: text, description: 'The text of a script, instead of a command. It runs by its #! line, or else by
-            /bin/sh.'}
-        shell: {type: string, x-type: boolean, description: 'Runs the command by /bin/sh -c. Only then do pipes, >, &&, ;, $HOME, * and
-            several lines work.'}
+        command: {type: string, x-type: text, description: 'The command, as text or as a list of arguments. By default it runs without a
+            shell.'}
+        script: {type: string, x-type: text, description: 'A script to run instead of a command. Without a #! line, /bin/sh runs it.'}
+        shell: {type: string, x-type: boolean, description: 'Runs the command with /bin/sh -c. Needed for pipes, >, &&, ;, $HOME, * and
+            several lines.'}
         env: {type: string, x-type: map, description: Environment variables.}
         env_file: {type: string, x-type: text, description: 'A file on the node with NAME=VALUE lines, which is read at each start.'}
         cwd: {type: string, x-type: text, description: The working directory.}
@@ -6780,20 +6829,21 @@ components:
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Then its process group gets TERM, and KILL after
             kill_grace.'}
         kill_grace: {type: string, x-type: duration, default: 10s, description: The time between TERM and KILL.}
-        mem_limit: {type: string, x-type: size, description: The most memory that all its processes may use together. A run that exceeds
+        mem_limit: {type: string, x-type: size, description: The memory limit for all of the run's processes together. A run that exceeds
             it is killed.}
-        cpu_limit: {type: string, x-type: number, description: 'How many processors it may keep busy, such as 0.5.'}
-        max_processes: {type: string, x-type: integer, description: The most processes and threads that it may have at once.}
-        nice: {type: string, x-type: integer, description: 'Its priority, from -20 (highest) to 19 (lowest).'}
-        ulimits: {type: string, x-type: map, description: 'Limits of each process, with the names and units of prlimit, such as nofile=1024:4096,core=unlimited.'}
+        cpu_limit: {type: string, x-type: number, description: 'How many CPUs the run may use, such as 0.5.'}
+        max_processes: {type: string, x-type: integer, description: The limit on the run's processes and threads.}
+        nice: {type: string, x-type: integer, description: 'The CPU priority, from -20 (highest) to 19 (lowest).'}
+        ulimits: {type: string, x-type: map, description: 'Limits of each process, with the names and units of prlimit, such as nofile=1024:4096,core=unlimited.
+            A value is SOFT:HARD, SOFT:, :HARD or one number for both.'}
         exit_codes:
           type: string
           x-type: text
           enum: [nagios]
-          description: 'What exit codes mean: nagios makes the job a check.'
+          description: Set to nagios to treat the command as a Nagios check.
         clean_env: {type: string, x-type: boolean, description: Inherits nothing from the agent's environment.}
         run_dir: {type: string, x-type: boolean, description: Gives each run a directory of its own.}
-        output_file: {type: string, x-type: boolean, description: 'That directory also has the run''s output, as output.txt.'}
+        output_file: {type: string, x-type: boolean, description: Also writes the output to output.txt in the run's directory.}
         append_run: {type: string, x-type: boolean, description: Appends the job's name and the run's id to the command.}
         jenkins_env: {type: string, x-type: boolean, description: Sets the variables of a Jenkins build.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
@@ -6812,9 +6862,9 @@ components:
           default: table
           description: 'How rows are written. json: one object per line.'
         limit: {type: string, x-type: integer, default: '1000', description: How many rows are written at most.}
-        fail_if: {type: string, x-type: text, description: 'Makes the run fail, as in `rows > 0` or `total < 100`: compares the number of
-            rows, or a column of any row.'}
-        timeout: {type: string, x-type: duration, description: 'How long a run may take. None: as long as it wants.'}
+        fail_if: {type: string, x-type: text, description: 'A condition that fails the run, such as `rows > 0` or `total < 100`. It compares
+            the number of rows, or a column of any row, with a number, text or null. The operators are =, !=, <, <=, > and >=.'}
+        timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     SshOptions:
@@ -6827,14 +6877,15 @@ components:
         command: {type: string, x-type: text, description: What to run there.}
         env: {type: string, x-type: map, description: Environment variables.}
         input: {type: string, x-type: text, description: The command's standard input.}
-        key: {type: string, x-type: key, description: 'The private key: a file on the node, or a secret. None: the agent user''s own keys.'}
+        key: {type: string, x-type: key, description: 'The private key: a file on the node, or a secret. Default: the agent user''s own
+            keys.'}
         passphrase: {type: string, x-type: secret, description: 'The passphrase of the private key, as a secret.'}
         password: {type: string, x-type: secret, description: 'The password of the user there, as a secret.'}
-        known_hosts: {type: string, x-type: text, description: 'The host''s public key, or a file on the node that has it. None: the agent
-            user''s ~/.ssh/known_hosts.'}
-        shell: {type: string, x-type: boolean, default: 'true', description: 'Runs the command by the host''s /bin/sh. Turn it off for devices
-            that have none, and for keys that allow only one command.'}
-        timeout: {type: string, x-type: duration, description: 'How long a run may take. None: as long as it wants.'}
+        known_hosts: {type: string, x-type: text, description: 'The host''s public key, or a file on the node that has it. Default: the
+            agent user''s ~/.ssh/known_hosts.'}
+        shell: {type: string, x-type: boolean, default: 'true', description: 'Runs the command with the host''s /bin/sh. Turn it off for
+            devices that have none, and for keys that allow only one command.'}
+        timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     ChannelFields:
@@ -6921,7 +6972,8 @@ components:
               owner: {type: string, maxLength: 1000, nullable: true}
           maxItems: 50
           nullable: true
-          description: The channel is notified about the jobs that any of these rules selects.
+          description: 'The channel is notified about the jobs that any of these rules selects, unless they name their own channels. A rule
+            has conditions that must all hold: `jobs` (names, with `*`), `tags`, `metadata`, `groups` or `owner`.'
         quiet:
           type: array
           items: {$ref: '#/components/schemas/Blackout'}
@@ -6929,11 +6981,12 @@ components:
           nullable: true
           description: Times when messages wait, unless they are urgent. They then arrive as one digest.
         limit: {type: integer, maximum: 10000, minimum: 1, nullable: true, default: 20, description: The hourly limit of messages about
-            the jobs of one owner. Urgent messages and cluster alarms are exempt.}
+            the jobs of one owner. Each team counts separately. Further messages wait and then arrive as one. Urgent messages and cluster
+            alarms are exempt.}
         escalate:
           type: object
           properties:
-            after: {type: string, nullable: true, default: 30m, description: The time since the message.}
+            after: {type: string, nullable: true, default: 30m, description: How long to wait after the notification.}
             to:
               type: array
               items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
@@ -6942,10 +6995,10 @@ components:
               description: Names of channels, or `owner`.
           nullable: true
           description: Who is notified next if nobody acknowledges a job's failure.
-        slack: {type: string, maxLength: 2000, nullable: true, description: The URL of an incoming web hook of Slack. Secret.}
-        teams: {type: string, maxLength: 2000, nullable: true, description: The URL of a workflow's web hook in Microsoft Teams. Secret.}
-        mattermost: {type: string, maxLength: 2000, nullable: true, description: The URL of an incoming web hook of Mattermost. Secret.}
-        discord: {type: string, maxLength: 2000, nullable: true, description: The URL of a web hook of Discord. Secret.}
+        slack: {type: string, maxLength: 2000, nullable: true, description: The URL of an incoming webhook of Slack. Secret.}
+        teams: {type: string, maxLength: 2000, nullable: true, description: The URL of a workflow's webhook in Microsoft Teams. Secret.}
+        mattermost: {type: string, maxLength: 2000, nullable: true, description: The URL of an incoming webhook of Mattermost. Secret.}
+        discord: {type: string, maxLength: 2000, nullable: true, description: The URL of a webhook of Discord. Secret.}
         ntfy:
           type: object
           properties:
@@ -6971,7 +7024,8 @@ components:
           type: string
           enum: [urgent, all, null]
           nullable: true
-          description: The channel is notified about `urgent` or `all` jobs and alarms, even if the jobs have other channels.
+          description: The channel is notified about `urgent` or `all` jobs and alarms, even if the jobs have other channels. This covers
+            all teams, so it is refused for a channel that belongs to a team.
         jsm:
           type: object
           properties:
@@ -7111,13 +7165,14 @@ components:
           items: {type: string, maxLength: 1000, minLength: 1}
           maxItems: 100
           nullable: true
-          description: Names of jobs, such as `team-a-*`. Secrets, channels and concurrency groups with these names belong to the role's
-            team, too.
+          description: Patterns for job names, such as `team-a-*`. Secrets, channels and concurrency groups with matching names also belong
+            to the role's team.
         owners:
           type: array
           items: {type: string, maxLength: 1000, minLength: 1}
           maxItems: 100
           nullable: true
+          description: Patterns for the jobs' `owner`.
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 1000}
@@ -7131,39 +7186,39 @@ components:
           items: {type: string, maxLength: 1000, minLength: 1}
           maxItems: 100
           nullable: true
-          description: The executors that the jobs of an editor may use; none means any.
+          description: The executors that an editor's jobs may use. By default, all are allowed.
         users:
           type: array
           items: {type: string, maxLength: 1000, minLength: 1}
           maxItems: 100
           nullable: true
-          description: The users as which the jobs of an editor may run; none means any. `USER:GROUP` also allows another group than the
-            user's own.
+          description: The Unix users that an editor's jobs may run as, with `su`. By default, all are allowed, including root. `USER:GROUP`
+            also allows that group.
         tags:
           type: object
           additionalProperties: {type: string, maxLength: 1000}
           maxProperties: 100
           nullable: true
-          description: Tags that the jobs of an editor must have, so that they only run on certain nodes. A role for some jobs only shows
-            these nodes, and the servers.
+          description: Tags that an editor's jobs must have, so that they only run on certain nodes. Unless the role covers all jobs, it
+            shows only those nodes and the servers.
         channels:
           type: array
           items: {type: string, maxLength: 1000, minLength: 1}
           maxItems: 100
           nullable: true
-          description: The channels that its jobs may notify; none means those of its team, and those that belong to no team.
+          description: The channels that the jobs may notify. The default is the team's own channels and the shared ones.
         concurrency_groups:
           type: array
           items: {type: string, maxLength: 1000, minLength: 1}
           maxItems: 100
           nullable: true
-          description: The concurrency groups that its jobs may name; none means the same as for `channels`.
+          description: The concurrency groups that the jobs may use. The default is the team's own groups and the shared ones.
         groups:
           type: array
           items: {type: string, maxLength: 1000, minLength: 1}
           maxItems: 100
           nullable: true
-          description: Groups of the identity provider whose members have this role. `user:NAME` is one user, `*` everybody.
+          description: The single sign-on groups whose members get this role. `user:NAME` matches one user, and `*` all users.
     Role:
       type: object
       description: What the holders of a role may do, and with which jobs.

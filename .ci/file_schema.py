@@ -38,7 +38,7 @@ IGNORED = {"doNotSuggest": True}
 """A field that servers add to what they show."""
 FILE_FIELDS = {
     "script": "The text of a script. With it, `executor` defaults to `shell`.",
-    "script_file": "The path of a script, from this file. `dkron apply` sends its text.",
+    "script_file": "The path of a script, relative to this file. `dkron apply` sends its text.",
     "renamed_from": "The job's former name. That job is renamed, and keeps its history.",
 }
 

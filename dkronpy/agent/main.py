@@ -39,7 +39,7 @@ def run(loaded: LoadedSettings, *, reload: Callable[[], LoadedSettings], had_sig
         with asyncio.Runner(loop_factory=AgentLoop) as runner:
             return runner.run(_run(settings, reload, had_sighup))
     except StartError as error:
-        log.critical("%s", error)
+        log.critical("%s (see docs/guides/troubleshoot-cluster.md)", error)
         return 1
 
 

@@ -19,7 +19,7 @@ _Item = TypeVar("_Item")
 
 def log_node(running: Sequence[ExecutionStatus], now: TimeNs) -> None:
     """Log the executions on this node. A worker node knows nothing of the other nodes' runs."""
-    log.info("%d in flight on this node", len(running))
+    log.info("%d runs are in flight on this node", len(running))
 
     def describe(run: ExecutionStatus) -> tuple[str, str, str]:
         text = "starting" if run.started is None else f"running {format_time(run.started, now)}"

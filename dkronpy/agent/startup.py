@@ -123,7 +123,7 @@ def lock_data_directory(data_dir: Path) -> IO[str]:
         file.truncate(0)
         os.write(file.fileno(), f"process {os.getpid()}".encode())
     except OSError as error:  # the lock holds, and the other files may have room already
-        log.warning("can't note this process in %s: %s", data_dir / "lock", error.strerror)
+        log.warning("can't record this process in %s: %s", data_dir / "lock", error.strerror)
     return file
 
 

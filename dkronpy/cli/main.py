@@ -12,6 +12,8 @@ from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.cli.commands import build_parser, find_positional_words
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Untrusted
 
+_SEE_TROUBLESHOOTING = "See docs/guides/troubleshoot-cluster.md."
+
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command, and return its exit code (see `ExitCode`)."""
@@ -34,7 +36,7 @@ def main(argv: Sequence[str] | None = None) -> int:
                 if not isinstance(error, ScheduleError):
                     raise
                 context.output.flush()
-                code = _print_error(str(error), (), ExitCode.FAILED)
+                code = _print_error(str(error), ["See docs/reference/schedules.md."], ExitCode.FAILED)
     except KeyboardInterrupt:
         code = ExitCode.INTERRUPTED
     except StdoutError as error:
@@ -71,16 +73,16 @@ def _report_error(error: CommandError | ClientError) -> ExitCode:
                 if field.message not in message  # a single error usually is the whole message
             ]
             if error.status in (401, 403):
-                notes.append("Set DKRON_API_TOKEN to a valid token whose roles allow this.")
+                notes.append("Set DKRON_API_TOKEN to a valid token whose roles allow this. See docs/guides/teams.md.")
             if isinstance(error, Unavailable):
-                return _print_error(message, notes + hints, ExitCode.UNREACHABLE)
+                return _print_error(message, [*notes, *hints, _SEE_TROUBLESHOOTING], ExitCode.UNREACHABLE)
             code = ExitCode.NOT_FOUND if isinstance(error, NotFound) else ExitCode.FAILED
             return _print_error(message, notes + hints, code)
         case Untrusted():
-            return _print_error(str(error), (), ExitCode.UNREACHABLE)
+            return _print_error(str(error), ["See docs/guides/tls.md."], ExitCode.UNREACHABLE)
         case _:
             note = "Is the server running? Set its address with --api or DKRON_API_URL."
-            return _print_error(str(error), [note, *hints], ExitCode.UNREACHABLE)
+            return _print_error(str(error), [note, *hints, _SEE_TROUBLESHOOTING], ExitCode.UNREACHABLE)
 
 
 def _explain_encoding_error(error: UnicodeEncodeError) -> str:

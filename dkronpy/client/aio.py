@@ -32,7 +32,7 @@ class AsyncClient:
 
     A *fire* is a time at which a job is due. It starts a *run*, which is identified by its `group` number and has an
     *execution* for each node and attempt. A *shadow* is a job whose fires start nothing, because it is being migrated
-    and its *old scheduler* still runs it. docs/concepts.md defines all terms.
+    and its *old scheduler* still runs it. docs/concepts/glossary.md defines all terms.
 
     All methods may raise `Unreachable`, `Refused` or a subclass of them."""
 

@@ -58,7 +58,7 @@ class TlsOptions(ExecutorOptions, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if bool(self.certificate) != bool(self.key):
-            raise ValueError("tlsCertificateFile: belongs to tlsCertificateKeyFile: write both or none")
+            raise ValueError("tlsCertificateFile: needs tlsCertificateKeyFile: write both or none")
 
     @property
     def tls_files(self) -> TlsFiles:

@@ -42,7 +42,7 @@ class Plugin(ABC, Generic[O]):
 
 
 class Message(msgspec.Struct, frozen=True):
-    """A notification. It has the fields that web hooks get."""
+    """A notification. It has the fields that webhooks get."""
 
     id: str
     """The id stays the same if the message is sent again."""

@@ -132,7 +132,7 @@ class ExecutionManager(ExecutionListener):
             self._executions |= accepted  # before the await, so that a concurrent duplicate is rejected
             await self._journal.wait_until_durable()
         except OSError as error:
-            log.error("rejected %d orders: %s", len(accepted), error)
+            log.error("rejected %d dispatches: %s", len(accepted), error)
             for name in accepted:
                 self._executions.pop(name, None)
             reason = f"the spool {self._spool.path} {UNWRITABLE_REASON}: {error.strerror or error}"
@@ -316,7 +316,7 @@ class ExecutionManager(ExecutionListener):
         except ExecutorConfigError as error:
             config = error
         except Exception as error:  # otherwise the leader would send this dispatch to one runner after another
-            log.exception("can't read an order", extra={"job": dispatch.job})
+            log.exception("can't read a dispatch from the leader", extra={"job": dispatch.job})
             reason = describe_exception(error, SecretMask(dispatch.secrets.values()).mask_text)
             config = ExecutorConfigError([("executor_config", f"can't be read: {reason}")])
         secrets = (*dispatch.secrets.values(),)

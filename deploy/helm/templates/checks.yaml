@@ -40,7 +40,7 @@
 
 {{- $claim := printf "data-%s-server-%d" $name (add1 .Values.servers.replicas) }}
 {{- if and $embedded (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim) }}
-{{- fail (printf "The claim %s exists, so the store could lose its majority. Lower servers.replicas by one at a time, and each time run `dkron cluster remove POD` and delete that pod's claim." $claim) }}
+{{- fail (printf "The claim %s exists, so the store could lose its quorum. Lower servers.replicas by one at a time, and each time run `dkron cluster remove POD` and delete that pod's claim." $claim) }}
 {{- end }}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" $name) }}

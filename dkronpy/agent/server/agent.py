@@ -171,7 +171,7 @@ class ServerAgent(AgentWithMetrics):
         server.candidacy.stop()
         done, _ = await asyncio.wait([leading], timeout=HANDOVER_TIMEOUT_SECONDS)
         if not done:
-            log.warning("could not hand over the lead within %.0f s", HANDOVER_TIMEOUT_SECONDS)
+            log.warning("could not transfer leadership within %.0f s", HANDOVER_TIMEOUT_SECONDS)
             leading.cancel()
 
     async def _wait_for_store(self, server: Server, services: Services, group: asyncio.TaskGroup) -> bool:

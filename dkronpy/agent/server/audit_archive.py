@@ -112,7 +112,7 @@ class AuditArchive:
         except FileNotFoundError:
             pass  # there were none
         except (OSError, msgspec.DecodeError) as error:
-            log.error("can't take the acts that wait in %s: %s", self._pending_file, error)
+            log.error("can't load the audit events that wait in %s: %s", self._pending_file, error)
 
     def _save_pending(self) -> None:
         if not self._pending:
@@ -140,7 +140,11 @@ class AuditArchive:
             for _ in range(len(batch) - (self._dropped - dropped)):  # `add` may have dropped some
                 self._pending.popleft()
             if self._dropped:
-                log.error("%d acts are not in %s: it could not be written for too long", self._dropped, self._target)
+                log.error(
+                    "%d audit events are missing from %s, which was unwritable for too long",
+                    self._dropped,
+                    self._target,
+                )
                 self._dropped = 0
 
     def _encode(self, id: str, event: AuditEvent) -> bytes:

@@ -54,7 +54,7 @@ def check_secret_access(request: Request, name: str, permission: Permission) -> 
     """Raise HttpError 403 unless the caller's roles cover a secret of this name."""
     if not caller(request).access.allows(permission, name):
         fix = "it must match the field jobs of one of them, which GET /v1/whoami lists"
-        raise HttpError(403, f"your roles cover no secret of the name {name!r}: {fix}")
+        raise HttpError(403, f"your roles don't allow a secret named {name!r}: {fix}")
 
 
 class SecretRoutes(ContextResource, tag="jobs"):

@@ -147,7 +147,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
         if first.count > 1:
             raise RerunError("run", f"{first.count} runs in a row did not start: use {rerun_command(first)}")
         if first.scheduled_time > self._now() and not named.may_have_run:
-            raise RerunError("run", f"run {named.group} was planned for a time that has yet to come: trigger it anew")
+            raise RerunError("run", f"run {named.group} was planned for a time in the future: trigger it again")
         return named, series.latest_of(named)
 
     def _pick_failure(self, request: Request, name: str, series: RunSeries) -> Run:
@@ -171,7 +171,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
                 "run", f"the history has no failure of job {name!r} to repeat: name a run, or use a backfill"
             )
         if failure is None:
-            raise RerunError("run", f"job {name!r} has no recent failure to make up for: name the run to repeat")
+            raise RerunError("run", f"job {name!r} has no recent unresolved failure: name the run to repeat")
         return failure
 
     async def _read_side_runs(self, run: Run, jobs: set[str]) -> list[Run]:

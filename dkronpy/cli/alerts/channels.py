@@ -264,7 +264,7 @@ def set_channel(context: CommandContext, arguments: Namespace) -> None:
         context.note(f"dkron: channel {name} can't send yet: {saved['fault']}")
         message = f"Channel {name} is saved."
     if first:
-        role = "is also a default one" if arguments.receives else "is told about all jobs and the cluster"
+        role = "is also a default channel" if arguments.receives else "gets the alerts for all jobs and the cluster"
         message += f"\nAs the first channel, it {role}. --no-default ends that."
     context.output.print_result(saved, message)
     _print_warnings(context, saved)
@@ -292,7 +292,7 @@ def _apply_options(context: CommandContext, old: dict[str, Any], arguments: Name
     escalation = {"escalate.to": arguments.escalate_to, "escalate.after": arguments.escalate_after}
     given |= {path: value for path, value in escalation.items() if value is not None}
     if arguments.escalate_after and not (arguments.escalate_to or old.get("escalate")):
-        raise UsageError("--escalate-after needs --escalate-to, which says who is told")
+        raise UsageError("--escalate-after needs --escalate-to, which says who is notified")
     rule = {field: options[option] for option, field in _RULE_FIELDS.items() if options[option]}
     if rule:
         given["rules"] = [rule | {field: dict(rule[field]) for field in ("tags", "metadata") if field in rule}]

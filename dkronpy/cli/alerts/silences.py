@@ -189,12 +189,12 @@ def _build_request(arguments: Namespace) -> dict[str, Any]:
     if arguments.schedule and not arguments.duration:
         raise UsageError("--schedule needs --for, which says how long each window lasts")
     if arguments.timezone and not arguments.schedule:
-        raise UsageError("--timezone is that of --schedule: add a schedule, or leave it out")
+        raise UsageError("--timezone only applies to --schedule: add a schedule, or leave it out")
     if arguments.duration and arguments.until and not arguments.schedule:
         raise UsageError("--for and --until both say when it ends: give one of them")
     has_only_job_names = arguments.kind == "job" and not any("*" in name for name in arguments.names)
     if arguments.until_success and not has_only_job_names:
-        raise UsageError("--until-success is not for patterns: write the names of the jobs")
+        raise UsageError("--until-success can't be used with patterns: write the names of the jobs")
     if not (arguments.duration or arguments.until or (has_only_job_names and arguments.until_success is not False)):
         raise UsageError("say when the silence ends, such as --for 2h or --until 07:00")
     window = _drop_none(schedule=arguments.schedule, duration=arguments.duration, timezone=arguments.timezone)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
+from dkronpy.cli.base.output import pluralize
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.util.plain_text import join_names
@@ -106,7 +107,7 @@ def run_backup(context: CommandContext, arguments: Namespace) -> None:
 
     trailer = _run(back_up())
     result = {"file": str(path), "values": trailer.values, "executions": trailer.executions, "sha256": trailer.sha256}
-    message = f"Backed up {trailer.values} keys and {trailer.executions} executions to {path}."
+    message = f"Backed up {trailer.values} keys and {pluralize(trailer.executions, 'execution')} to {path}."
     context.output.print_result(result, message)
 
 

@@ -192,7 +192,7 @@ def choose_for_untagged(context: CommandContext, arguments: Namespace) -> ExitCo
         context.output.print_rows(context.client.untagged()["jobs"], listing, "No jobs without tags need a choice.")
         return ExitCode.OK
     if arguments.choice == "all" and arguments.jobs:
-        raise UsageError("all takes no jobs: choose one for the others first, then all for the rest")
+        raise UsageError("`all` takes no job names: first choose `one` for the exceptions, then `all`")
     result = _apply_choice(context, arguments.choice, arguments.jobs)
     context.output.print_result(result, "\n".join(_describe_outcome(arguments.choice, result)))
     return ExitCode.FAILED if result["unchanged"] else ExitCode.OK

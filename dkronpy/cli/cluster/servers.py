@@ -81,13 +81,13 @@ def show_store(context: CommandContext, _arguments: Namespace) -> ExitCode:
     if context.output.format.is_structured:
         context.output.print_data(store)
     elif spare_servers is None:
-        outside = f"The store is outside, in {store['backend']}."
+        outside = f"The store is external, in {store['backend']}."
         single = "One server keeps the store, in SQLite. To add another: dkron cluster join-command"
         context.output.print_line(single if store["backend"] == "embedded" else outside)
     else:
         context.output.print_rows(store["members"], listing, "")
         if spare_servers < 0:
-            context.remark("The store has no majority.")
+            context.remark("The store has no quorum.")
         elif context.output.format is OutputFormat.PRETTY:
             context.output.print_line(f"Servers that may fail: {spare_servers}")
         for member in store["members"]:  # the table may have shortened the problems
@@ -105,7 +105,7 @@ def warn_if_quorum_lost(context: CommandContext) -> None:
     if (store["tolerates"] or 0) >= 0:
         return
     context.output.flush()
-    context.note("The store has no majority. Its members:")
+    context.note("The store has no quorum. Its members:")
     for member in store["members"]:
         revision = member.get("revision")
         state = member["problem"] if revision is None else _describe_revision(revision, member.get("decided_until"))

@@ -107,7 +107,7 @@ def add_commands_to(group: CommandParser) -> None:
     add_escalation_options(create)
     add_flag(create, "--disabled", "create the job disabled", default=None)
     add_flag(create, "--shadow", "only record when and where it would run, and start nothing", default=None)
-    add_pairs(create, "--set", "any other field", "FIELD=VALUE")
+    add_pairs(create, "--set", "any other field; a list gets one item", "FIELD=VALUE")
     add_flag(create, "--dry-run", "only validate the job, and show its next run times")
 
 
@@ -153,6 +153,8 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
         context.note(f"dkron: warning: no node can run {executor['name']} now: see docs/reference/executors.md")
     shadow = created.get("shadow")
     hint = f"Let it run: dkron job shadow {name} --off" if shadow else _describe_how_to_run(name, parents)
+    if created["executor"] == "external":
+        hint = f"Report its runs: dkron record {name} -- COMMAND"
     secrets = "".join(f"{new.option} is in the secret {secret}.\n" for secret, new in files.secrets.items())
     message = f"Created job {name}{' as a shadow' if shadow else ''}. {next_run}\n{secrets}{hint}"
     context.output.print_result(created, message)

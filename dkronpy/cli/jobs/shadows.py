@@ -36,7 +36,7 @@ def set_shadows(context: CommandContext, arguments: Namespace) -> None:
     names = {job["name"] for job in changed if "shadow" in job}
     if migrating := [job["name"] for job in client.jobs({"counterpart": "true"}) if job["name"] in names]:
         risk = "runs nowhere unless it is active" if shadow else "runs twice unless it is stopped"
-        context.note(f"dkron: warning: {', '.join(migrating)}: the job {risk} in its old scheduler, which was not told")
+        context.note(f"dkron: warning: {', '.join(migrating)}: the job {risk} in its old scheduler, which is unchanged")
 
 
 def require_shadow_support(context: CommandContext) -> None:

@@ -87,7 +87,7 @@ def what_if(context: CommandContext, arguments: argparse.Namespace) -> None:
             raise
         for field, message in error.errors:
             problems.append(locate_problem(_OPTIONS_BY_FIELD.get(field.partition(".")[0], field), message, jobs))
-    raise UsageError("the question has errors", problems)
+    raise UsageError("the proposed change has errors", problems)
 
 
 def _validate_options(arguments: argparse.Namespace) -> None:

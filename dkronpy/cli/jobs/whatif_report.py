@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 MAX_ROWS: Final = 50
 """Longer tables are cut off. JSON, YAML and tabular output have all rows."""
 _EFFECT_VERBS: Final = {
-    "added": ("comes", "come"),
-    "removed": ("goes", "go"),
+    "added": ("is added", "are added"),
+    "removed": ("is removed", "are removed"),
     "moved": ("moves", "move"),
     "elsewhere": ("goes elsewhere", "go elsewhere"),
     "fewer_nodes": ("has fewer nodes", "have fewer nodes"),

@@ -99,7 +99,7 @@ def compare_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:
 
 def _validate_options(arguments: Namespace) -> None:
     if (arguments.node or arguments.timezone) and not arguments.log:
-        raise UsageError("--node and --timezone belong to --log")
+        raise UsageError("--node and --timezone only work with --log")
     if arguments.forget and (arguments.log or not arguments.names):
         raise UsageError("--forget takes the names of jobs, and no --log")
     with as_usage_error("--agreed-for: "):

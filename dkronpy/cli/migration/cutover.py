@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 _POLL_INTERVAL_SECONDS: Final = 0.25
 _HELP_DETAILS: Final = """\
 The cluster completes the switch even if this command or the leader dies. Each
-scheduled run happens in only one scheduler, but may start late during the
-switch. Dependent jobs move with their parents. Exits with 1 if a job has not
-moved within --timeout."""
+scheduled run happens in only one scheduler if the clocks agree within two
+seconds, but may start late during the switch. Dependent jobs move with their
+parents. Exits with 1 if a job has not moved within --timeout."""
 
 
 class _CutoverDirection(NamedTuple):
@@ -69,7 +69,7 @@ def add_commands(commands: CommandParser) -> None:
 def run_cutover(context: CommandContext, arguments: Namespace) -> ExitCode:
     direction: _CutoverDirection = arguments.direction
     if arguments.at and not arguments.done:
-        raise UsageError("--at belongs to --done")
+        raise UsageError("--at only works with --done")
     jobs = {job["name"]: job for job in context.client.jobs()}
     names = [name if name in jobs else context.client.job(name)["name"] for name in dict.fromkeys(arguments.names)]
     dependent = {name for name in names if jobs[name]["parent_job"] or jobs[name]["depends_on"]}

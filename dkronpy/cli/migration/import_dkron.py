@@ -104,7 +104,7 @@ def import_dkron(context: CommandContext, arguments: Namespace) -> ExitCode:
         if not Path(source).is_dir():
             return read_json(Path(source), arguments.executions)
         if arguments.executions:
-            raise ValueError("--executions belongs to a file of jobs: a data directory has its own executions")
+            raise ValueError("--executions only works with a file of jobs: a data directory has its own executions")
         return read_data_dir(Path(source)).dump
 
     return _import_dump(context, arguments, read)

@@ -83,7 +83,7 @@ def _add_crontab_command(group: CommandParser) -> CommandParser:
     crontab.examples = [
         "crontab -l | dkron import crontab - --user $USER --tag node=$(hostname) --dry-run",
         "dkron import crontab /etc/crontab /etc/cron.d --tag role=db:1",
-        "crontab -l | dkron import crontab --record - | crontab -",
+        "crontab -l | dkron import crontab --record - > crontab.new && crontab crontab.new",
     ]
     crontab.add_argument("files", metavar="FILE", nargs="+")
     crontab.add_argument("--user", default="", metavar="NAME", help="the crontab's owner: the jobs run as this user")

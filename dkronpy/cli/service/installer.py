@@ -43,7 +43,7 @@ def explain_errors() -> Generator[None]:
     try:
         yield
     except SettingsError as error:
-        raise UsageError("invalid configuration", str(error).splitlines()) from error
+        raise UsageError("invalid configuration (see docs/reference/settings.md)", str(error).splitlines()) from error
     except (OSError, JoinError, ReplicationError, BadCertificateError) as error:
         raise CommandError(str(error)) from error
 
@@ -198,7 +198,7 @@ class ServiceInstaller:
             store = client.store()
             name = client.index()["agent"]["name"]
         except ClientError as error:  # the change may be what repairs this server
-            self._context.warn(f"can't check whether the other servers have a majority without this one: {error}")
+            self._context.warn(f"can't check whether the other servers have a quorum without this one: {error}")
             return
         absent = [member["node"] for member in store["members"] if member["state"] == "unavailable"]
         if store["tolerates"] == 0 and absent and name not in absent:

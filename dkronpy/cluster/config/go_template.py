@@ -1,4 +1,4 @@
-"""Implements the subset of Go's text/template and time formatting that Dkron's mail and web hook settings use."""
+"""Implements the subset of Go's text/template and time formatting that Dkron's mail and webhook settings use."""
 
 from __future__ import annotations
 

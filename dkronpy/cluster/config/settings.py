@@ -311,8 +311,8 @@ class Settings(SignInSettings, NotificationSettings):
         values.choice(keys.TakeOver),
         _storage_info(
             "WHEN",
-            "when a new cluster imports the jobs that Dkron left in data-dir: majority (once most of Dkron's servers "
-            "are replaced), alone (immediately) or never",
+            "when a new cluster imports the jobs that Dkron left in data-dir: majority (once over half of Dkron's "
+            "servers are replaced), alone (immediately) or never",
         ),
     ] = keys.TakeOver.MAJORITY
     job_dir: Annotated[

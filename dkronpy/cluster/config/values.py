@@ -379,7 +379,7 @@ def allow_list(check: Callable[[str], object]) -> Parser:
         if entries == ("none",):
             return ()
         if "none" in entries:
-            raise ValueError("none stands for nothing: write it alone, or remove it")
+            raise ValueError("none can't be combined with other values: write it alone, or remove it")
         for entry in entries:
             check(entry)
         return entries

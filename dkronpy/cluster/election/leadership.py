@@ -273,7 +273,7 @@ class Leadership:
             seen = self._highest_epoch
             epoch = await claims.claim_leadership(self._store, self._keys, self._name, time.time_ns, guards, seen=seen)
         except StoreConflictError:
-            log.info("another server claimed the lead first")
+            log.info("another server became the leader first")
             return None
         except StoreError as error:
             log.debug("can't claim the lead: %s", error)
@@ -421,4 +421,4 @@ class Leadership:
         except StoreConflictError:
             return
         except (StoreError, TimeoutError) as error:
-            log.warning("no server has taken over the lead: %s", str(error) or "no other server claimed")
+            log.warning("no server has taken over as the leader: %s", str(error) or "no other server claimed")

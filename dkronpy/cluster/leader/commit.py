@@ -65,7 +65,7 @@ class Committer:
                     break
             except contract.CommitTooLargeError as error:
                 if self.max_changes < planned_for:
-                    raise LeadershipLostError(f"the store takes only smaller steps now: {error}") from error
+                    raise LeadershipLostError(f"the store now needs smaller transactions: {error}") from error
                 raise
             except (contract.StoreUnavailableError, contract.StoreFullError, contract.OutcomeUnknownError) as error:
                 self.error = str(error)

@@ -209,7 +209,7 @@ async def keep_session(
                 await _run_session(sessions, clocks, channel, store)
         except _ForeignStoreError as error:
             if str(error) != refusal:
-                log.warning("a node takes no orders from this leader: %s", error, extra={"peer": member.name})
+                log.warning("a node refuses runs from this leader: %s", error, extra={"peer": member.name})
             refusal = str(error)
             await asyncio.sleep(MAX_RETRY_SECONDS)
         except (ChannelError, ClientError, OSError) as error:

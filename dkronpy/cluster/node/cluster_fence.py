@@ -39,5 +39,5 @@ class ClusterFence:
             try:
                 replace_file(self._file, f"{leader_store}\n")
             except OSError as error:  # a full disk is no reason to refuse the right leader
-                log.warning("can't note this node's cluster in %s: %s", self._file, error.strerror)
+                log.warning("can't record this node's cluster in %s: %s", self._file, error.strerror)
         return None

@@ -90,7 +90,7 @@ class DispatchQueue:
             count = min(len(self._queue), MAX_DISPATCHES_PER_BATCH)
             dispatches = dict(self._queue.popitem(last=False) for _ in range(count))
             if not self._has_lease():
-                log.warning("can't start %d orders: the start lease has expired", len(dispatches))
+                log.warning("can't start %d runs: the start lease has expired", len(dispatches))
                 for key in dispatches:
                     self._reporter.send(DispatchRejected(key, "the start lease has expired", again=True))
                 continue

@@ -182,9 +182,9 @@ def explain_missing_quorum(view: ClusterView) -> str:
     if _could_elect(view) or (find_potential_quorum(view) and _could_elect(_view_of_most_up_to_date(view))):
         return "the members of the store have no leader: if this lasts, check that each etcd-port is open"
     if reason := why_others_may_run(view):
-        return f"this server has no majority in the store: {reason}"
+        return f"this server has no quorum in the store: {reason}"
     if awaited := join_names(view.peers_without_progress):
-        return f"the store has no majority, and this server waits to hear how new the data of {awaited} is"
+        return f"the store has no quorum, and this server waits to learn how recent the data of {awaited} is"
     capable = {member.name for member in _capable_voters(view)}
     answering = {server.name for server in view.others}
     missing = [name for name in view.me.voters if name not in capable]
@@ -198,7 +198,7 @@ def explain_missing_quorum(view: ClusterView) -> str:
             f"{deadlocked} reach each other, but can't elect a leader for the store, probably because their "
             f"addresses have changed or disks have gone back in time: {fix}"
         )
-    return f"the store has no majority without {', '.join(missing)}{running}: {fix}"
+    return f"the store has no quorum without {', '.join(missing)}{running}: {fix}"
 
 
 def why_recovery_is_needless(view: ClusterView, *, snapshot: bool) -> str | None:
@@ -223,7 +223,7 @@ def why_recovery_is_harmful(view: ClusterView, *, snapshot: bool) -> str | None:
         return None
     if _could_elect(view):
         voters = join_names(_capable_voters(view))
-        return f"{voters} run, and are a majority: wait, or check that each etcd-port is open"
+        return f"{voters} are running, which is a quorum: wait, or check that each etcd-port is open"
     if awaited := join_names(view.peers_without_progress):
         return f"{awaited} may have newer data than {view.me.name}: try again in a moment"
     if _revision(best := pick_most_up_to_date(view.members)) > _revision(view.me):

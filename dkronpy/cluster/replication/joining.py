@@ -94,7 +94,7 @@ async def _request_membership(context: ReplicationContext, target: rules.PeerSta
         case MembershipDenied(reason):
             raise ReplicationError(f"this server can't join: {reason}")
         case reply:
-            return reply.reason if isinstance(reply, RetryLater) else f"{target.name} gives no seat"
+            return reply.reason if isinstance(reply, RetryLater) else f"{target.name} has not admitted this server"
 
 
 def validate_join_request(context: ReplicationContext, request: MembershipRequest) -> PeerResponse | None:

@@ -107,7 +107,7 @@ class EtcdMaintenance:
         states = [member.etcd for member in self._context.members if member.etcd is not None]
         if state.full and self._is_coordinator() and not any(rules.is_near_quota(each, self._quota) for each in states):
             await self._context.etcd.client.clear_space_alarms()
-            log.warning("etcd has room again")
+            log.warning("etcd has free space again")
 
     async def _update(self, state: rules.EtcdState) -> None:
         """Let a new version or new keys take effect."""

@@ -158,7 +158,7 @@ class MemberSupervisor:
                 return None
             await consistency.compare_with_peers(context)
         if reason := rules.why_diverged(context.me, context.probe.others):
-            context.set_problem(f"{reason}: it copies theirs as soon as they have a majority without it")
+            context.set_problem(f"{reason}: it copies theirs as soon as they have a quorum without it")
             self._on_status_changed()
             return reason if await self._membership_manager.leave(permanently=True) else None
         if not context.store.has_backend:
@@ -181,7 +181,7 @@ class MemberSupervisor:
         context.differing_peers = ()
         if self._joining and MEMBER_REMOVED_MESSAGE in context.etcd_error:
             # This server answered too slowly while another one was joining, and was removed as a leftover learner.
-            return "this server's seat was taken back before it had joined"
+            return "this server's membership was revoked before it had joined"
         if self._joining and self._crashes >= MAX_CRASHES_WHILE_JOINING:
             if MEMBER_MISMATCH_MESSAGE in context.etcd_error:  # The members have changed, or a peer's list is outdated.
                 return "its etcd has found other members than it expected"
@@ -212,7 +212,7 @@ class MemberSupervisor:
         context = self._context
         match reply:
             case peer_probe.NotAMember() if not context.membership.settled:
-                return "this server has no seat in the store"
+                return "this server is not a member of the store"
             case peer_probe.NotAMember(urls) if urls.get(context.name) == context.etcd.url:
                 return "this server has joined again since its data was written, so its disk has gone back in time"
             case peer_probe.NotAMember():

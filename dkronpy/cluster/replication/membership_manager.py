@@ -74,8 +74,8 @@ class MembershipManager:
             for member in members:
                 if member.voter and member.name == request.name:
                     if not rules.has_quorum_without(member.name, context.membership, context.members):
-                        return RetryLater(f"the other servers need the earlier {member.name} for their majority")
-                    log.warning("%s has no data: it takes the place of the earlier server of that name", member.name)
+                        return RetryLater(f"the other servers need the earlier {member.name} for their quorum")
+                    log.warning("%s has no data: it replaces the earlier server of that name", member.name)
                     await context.etcd.client.remove(member)
                 elif not member.voter:  # left over from an attempt to join
                     await context.etcd.client.remove(member)
@@ -165,7 +165,7 @@ class MembershipManager:
             context.save_membership(replace(context.membership, settled=False))
             await self.transfer_etcd_leadership()
             await context.etcd.client.remove(next(member for member in members if member.id == context.membership.seat))
-        log.info("gave up the seat in the store, so that the other servers keep their majority")
+        log.info("this server has left the store's membership, so that the others keep their quorum")
         return True
 
     async def transfer_etcd_leadership(self) -> None:

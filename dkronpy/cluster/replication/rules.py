@@ -257,7 +257,7 @@ def why_wait(me: PeerStatus, others: Sequence[PeerStatus], unresponsive: Sequenc
     if earlier := join_names([server for server in all_servers if server.cluster]):
         return (
             f"{earlier} belonged to a cluster, but no server with its store answers: start one of them; if all "
-            "are lost, run dkron cluster recover --snapshot FILE, or begin anew with another --data-dir"
+            "are lost, run dkron cluster recover --snapshot FILE, or start over with another --data-dir"
         )
     if len(all_servers) < expect:
         return f"waits for {expect} servers (bootstrap-expect), sees {len(all_servers)}: {join_names(all_servers)}"

@@ -161,7 +161,7 @@ class Replication:
                 async with asyncio.timeout(LEAVE_TIMEOUT_SECONDS):
                     await self._membership_manager.leave(permanently=permanently)
             except (StoreError, OSError) as error:
-                log.warning("this server may keep its seat in the store: %s", str(error) or "no answer in time")
+                log.warning("this server may still be a member of the store: %s", str(error) or "no answer in time")
 
     async def close(self) -> None:
         await self.context.probe.channels.close()
@@ -369,7 +369,7 @@ class Replication:
     async def _discard_store(self, reason: str, *, was_member: bool = False) -> None:
         """Stop using the store, in order to rejoin the other servers. A former member keeps a backup of its etcd."""
         context = self.context
-        log.warning("this server joins the cluster anew: %s", reason)
+        log.warning("this server joins the cluster again as a new member: %s", reason)
         former = context.membership
         cluster_continues = any(other.cluster == former.cluster for other in context.probe.others)
         keeps_cluster_id = context.me.used and (former.stage is StoreStage.MEMBER or cluster_continues)
@@ -384,7 +384,7 @@ class Replication:
         context.directory.mark_store_as_moved()
         await context.etcd.stop(kill=True)
         if former.stage is StoreStage.ALONE or (was_member and await back_up_etcd_records(context.directory)):
-            log.info("what this server had until now is in %s", context.directory.old_store)
+            log.info("this server's previous data is saved in %s", context.directory.old_store)
 
     async def _run_as_new(self) -> None:
         if not await join_existing_store(self.context, lambda: self._dependencies.gossip.join_rejection):

@@ -92,7 +92,7 @@ async def _read_etcd(directory: DataDirectory, *, running: bool) -> tuple[int, S
     try:
         return await asyncio.to_thread(_read_bolt_file, file, running=running)
     except BlockingIOError:
-        raise ReplicationError("its etcd runs, but has no majority: start the other servers, or stop it") from None
+        raise ReplicationError("its etcd runs, but has no quorum: start the other servers, or stop it") from None
     except (OSError, ValueError) as error:
         raise ReplicationError(f"can't read {file}: {getattr(error, 'strerror', error)}") from error
 

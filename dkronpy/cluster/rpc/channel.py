@@ -392,9 +392,9 @@ async def _receive_handshake_frame(socket: Socket) -> bytes:
         async with asyncio.timeout(HANDSHAKE_TIMEOUT_SECONDS):
             frame = await socket.receive()
     except TimeoutError:
-        raise ChannelError("the peer did not greet in time") from None
+        raise ChannelError("the peer did not start the handshake in time") from None
     if frame.type is not WSMsgType.BINARY or len(frame.data) > 4096:
-        raise ChannelError("the peer hung up or did not greet")
+        raise ChannelError("the peer closed the connection or sent no handshake")
     return frame.data
 
 
@@ -402,4 +402,4 @@ def _decode(data: bytes, kind: type[T]) -> T:
     try:
         return msgspec.msgpack.decode(data, type=kind)
     except _DECODE_ERRORS as error:
-        raise ChannelError(f"the peer's greeting can't be read: {error}") from error
+        raise ChannelError(f"the peer's handshake can't be read: {error}") from error

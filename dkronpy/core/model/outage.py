@@ -61,7 +61,7 @@ class Escalation(Document, frozen=True, gc=False, omit_defaults=True):
 
     def check(self) -> None:
         if not self.to:
-            raise ValueError("names nobody: write a channel in to")
+            raise ValueError("has no recipient: write a channel in to")
 
 
 def _validate_threshold(text: str) -> str:

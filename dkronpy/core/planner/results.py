@@ -277,7 +277,7 @@ def replace_execution(scheduler: SchedulerState, step: Step, execution: Executio
 
 
 def remove_archived_runs(scheduler: SchedulerState, step: Step) -> None:
-    """Remove the runs that the history now holds, and whose reports (mails, web hooks) have been sent."""
+    """Remove the runs that the history now holds, and whose reports (mails, webhooks) have been sent."""
     while scheduler.inbox.archived and step.has_room(1):
         execution = scheduler.inbox.archived.popleft()
         key = execution.key

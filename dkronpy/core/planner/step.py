@@ -67,7 +67,7 @@ class Inbox:
     lost: deque[tuple[ExecutionKey, str]] = field(default_factory=deque)
     """Executions whose result will never be known, with the reason."""
     archived: deque[Execution] = field(default_factory=deque)
-    """Executions that the history holds, and whose reports (mails, web hooks) were delivered or given up."""
+    """Executions that the history holds, and whose reports (mails, webhooks) were delivered or given up."""
     reports_sent: set[ExecutionKey] = field(default_factory=set)
     """The executions in `archived` that had any reports to send."""
     cleared: deque[tuple[str, TimeNs]] = field(default_factory=deque)

@@ -161,10 +161,10 @@ def _shift_rule(text: str, schedule: IcalSchedule, shift: int) -> str:
         raise _move_error("it has several rules or single dates")
     (rule,) = schedule.rules
     if rule.positions or (rule.frequency > Frequency.DAILY and rule.interval > 1):
-        raise _move_error("its rule counts its times")
+        raise _move_error("its RRULE has BYSETPOS or an INTERVAL")
     time_values, days = _shift_times(rule.times, shift)
     if days != {0} and (rule.days is not None or rule.interval > 1):
-        raise _move_error("a rule only moves within its days")
+        raise _move_error("an RRULE can't change its days")
     text = unfold(text)
     (line,) = re.findall(r"(?i)RRULE:(\S+)", text)
     parts = dict(part.split("=", 1) for part in line.upper().rstrip(";").split(";"))

@@ -129,7 +129,7 @@ class EcsRun:
                 task = tasks[0]
                 seen_at = time.monotonic()
             elif time.monotonic() - seen_at > MAX_OUTAGE_SECONDS:
-                raise Failed(f"ECS does not know the task {task['taskArn']}, so nobody knows how it has ended")
+                raise Failed(f"ECS does not know the task {task['taskArn']}, so its result is unknown")
             for log in logs:
                 await log.copy(task, 0)
         while logs:  # the last lines may take a while to show

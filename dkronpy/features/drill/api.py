@@ -325,7 +325,7 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[model.DrillFault, DurationN
     elif duration is not None:
         try:
             if not frozen:
-                raise ValueError("only a freeze has one: leave it out")
+                raise ValueError("only applies to the fault freeze: leave it out")
             if not SECOND <= (frozen := parse_duration_with_unit(str(duration))) <= MAX_FREEZE_NS:
                 raise ValueError(f"must be from 1s to {format_duration(MAX_FREEZE_NS)}")
         except ValueError as error:

@@ -154,7 +154,7 @@ def _broken_links(paths: list[Path], directory: Path) -> Iterator[DsariProblem]:
     """Report links without a target. Ignoring them would remove their jobs, although a disk may just be unmounted."""
     for path in paths:
         if os.path.islink(path) and not os.path.exists(path):
-            text = f"is a link to {path.readlink()}, which does not exist: mend or delete it"
+            text = f"is a link to {path.readlink()}, which does not exist: fix or delete it"
             yield DsariProblem(_display_name(path, directory), text)
 
 

@@ -54,7 +54,7 @@ class DsariFeature(Feature):
             NodeCheck(
                 name="trigger-files",
                 description="The server can't read or change its `trigger-dir`.",
-                page="docs/reference/dsari.md",
+                page="docs/reference/runs.md",
                 probe=lambda: [self._triggers.fault] if self._triggers.fault else [],
                 single_node_title="The server {node} can't handle trigger files",
                 multi_node_title="Several servers can't handle trigger files",

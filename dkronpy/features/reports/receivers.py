@@ -1,4 +1,4 @@
-"""Sends Dkron's report about each execution: by mail, to a web hook, and to the monitoring service Cronitor."""
+"""Sends Dkron's report about each execution: by mail, to a webhook, and to the monitoring service Cronitor."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ def compose(report: DkronReport, settings: Settings, sender: str, receivers: Seq
     return message
 
 
-# ---- Writes the payload of a web hook. Values are escaped as the payload needs it, so that they stay text.
+# ---- Writes the payload of a webhook. Values are escaped as the payload needs it, so that they stay text.
 
 _FORM_TYPE: Final = "application/x-www-form-urlencoded"
 _JSON_TYPE: Final = "application/json"
@@ -136,7 +136,7 @@ def render(template: str, headers: Mapping[str, str], url: str, report: DkronRep
     return parse_go_template(template).render(report.value, escape).encode(), headers
 
 
-# ---- Sends reports to the receivers in the server's settings: the job's owner by mail, a web hook, and Cronitor.
+# ---- Sends reports to the receivers in the server's settings: the job's owner by mail, a webhook, and Cronitor.
 
 MAIL_RECEIVER: Final = "mail"
 WEBHOOK_RECEIVER: Final = "webhook"

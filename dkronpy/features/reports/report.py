@@ -1,4 +1,4 @@
-"""Provides the values for Dkron's mail and web hook templates, such as `{{.JobName}}`, about one execution."""
+"""Provides the values for Dkron's mail and webhook templates, such as `{{.JobName}}`, about one execution."""
 
 from __future__ import annotations
 

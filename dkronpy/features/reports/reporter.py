@@ -1,4 +1,4 @@
-"""Runs the output processors and sends a report (mail, web hook) for every execution, while this server is the leader.
+"""Runs the output processors and sends a report (mail, webhook) for every execution, while this server is the leader.
 
 An execution is reported after the run history has stored it. Its run stays in the store until all reports were
 delivered or given up, so the next leader repeats any report that may be missing."""

@@ -98,7 +98,7 @@ async def test_http_jobs(url, folder, named):
 
 
 async def test_web_hooks(url):
-    assert await send_request("POST", url, b"", "the web hook") == b'["hello"]'
+    assert await send_request("POST", url, b"", "the webhook") == b'["hello"]'
 
 
 async def test_discovery(url):

@@ -52,7 +52,7 @@ async def job(url: str) -> None:
 
 
 async def notification(url: str) -> None:
-    await send_request("GET", url, b"", "the web hook")
+    await send_request("GET", url, b"", "the webhook")
 
 
 async def sign_in(url: str) -> None:

@@ -35,14 +35,14 @@ async def test_the_url_of_a_redirect(written: str, sent: str) -> None:
 
 async def test_the_urls_of_a_channel_and_of_the_heartbeat() -> None:
     async with raw_server() as server, aiohttp.ClientSession() as session:
-        await send_request("POST", f"http://{server.address}{SIGNED}", b"", "the web hook")
+        await send_request("POST", f"http://{server.address}{SIGNED}", b"", "the webhook")
         assert await _call(session, f"http://{server.address}{SIGNED}") is None
     assert [request.split()[1] for request in server.heard] == [SIGNED, SIGNED]
 
 
 async def test_a_channel_may_answer_with_a_large_cookie() -> None:
     async with raw_server(OK.replace(b"\r\n", b"\r\nSet-Cookie: a=" + b"x" * 12_000 + b"\r\n", 1)) as server:
-        assert await send_request("POST", f"http://{server.address}", b"", "the web hook") == b"ok"
+        assert await send_request("POST", f"http://{server.address}", b"", "the webhook") == b"ok"
 
 
 @pytest.mark.parametrize(

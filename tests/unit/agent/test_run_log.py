@@ -96,4 +96,8 @@ async def test_a_long_list_is_cut(
 def test_a_node_only_knows_its_own_runs(logged: pytest.LogCaptureFixture) -> None:
     running = [ExecutionStatus(("b", 8, 1, "n1"), None, 0), ExecutionStatus(("a", 7, 1, "n1"), NOW - SECOND, 0)]
     log_node(running, NOW)
-    assert lines(logged) == ["2 in flight on this node", "a running since 2026-11-18T11:06:39Z (1s)", "b starting"]
+    assert lines(logged) == [
+        "2 runs are in flight on this node",
+        "a running since 2026-11-18T11:06:39Z (1s)",
+        "b starting",
+    ]

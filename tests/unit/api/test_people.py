@@ -45,7 +45,7 @@ def test_nobody_else_does(remote: str) -> None:
 
 def test_a_header_that_the_proxy_has_passed_on_does_not_count() -> None:
     for header in ("Remote-User", "Remote-Groups"):
-        with pytest.raises(HttpError, match="let it remove that"):
+        with pytest.raises(HttpError, match="strip that header"):
             asked("10.0.0.5", ("Remote-User", "anna"), ("Remote-Groups", "a"), (header, "admin"))
 
 

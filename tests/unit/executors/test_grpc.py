@@ -45,7 +45,7 @@ def test_dkron_s_texts_stay_as_they_are():
         ({"expectCode": "17"}, "expectCode", "0 to 16"),
         ({"expectBody": "("}, "expectBody", "regular expression"),
         ({"tlsRootCAsFile": "/ca"}, "tlsEnable", "files for TLS"),
-        ({"tlsEnable": "true", "tlsCertificateFile": "/a"}, "tlsCertificateFile", "belongs to tlsCertificateKeyFile"),
+        ({"tlsEnable": "true", "tlsCertificateFile": "/a"}, "tlsCertificateFile", "needs tlsCertificateKeyFile"),
     ],
 )
 def test_problems_name_the_option_and_the_fix(config, field, message):

@@ -211,7 +211,7 @@ class OidcClient:
         is_complete = has_name and self.settings.oidc_groups_claim in claims
         extra = None if is_complete else await self._fetch_userinfo(tokens)
         if extra is not None and extra.get("sub") != claims["sub"]:
-            raise ProviderError("the identity provider mixed up two people: sign in again")
+            raise ProviderError("the identity provider returned two different users: sign in again")
         is_offline = self._wants_offline and OFFLINE_SCOPE in (tokens.scope or OFFLINE_SCOPE).split()
         return OidcIdentity({**(extra or {}), **claims}, tokens.id_token, (is_offline and tokens.refresh_token) or "")
 
@@ -228,7 +228,7 @@ class OidcClient:
         if claims is None:
             return None
         if make_user_key(self.settings.oidc_issuer, claims.get("sub", "")) != user_key:
-            raise ProviderError("the identity provider mixed up two people")
+            raise ProviderError("the identity provider returned two different users")
         return parse_groups(claims, self.settings)
 
     async def _fetch_userinfo(self, grant: OidcTokens) -> dict[str, Any] | None:

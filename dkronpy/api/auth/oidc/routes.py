@@ -172,7 +172,7 @@ class SignInRoutes(ContextResource, tag="access"):
         if not name:
             expected = " or ".join(settings.name_claims)
             fix = "an operator can change oidc-name-claim, or oidc-scopes"
-            raise ProviderError(f"the identity provider doesn't say your name, by {expected}: {fix}")
+            raise ProviderError(f"the identity provider sent no user name in {expected}: {fix}")
         try:
             name = users.validate_user_name(name)
         except ValueError as error:
@@ -238,7 +238,7 @@ def _read_attempt(request: Request, state: str) -> SignInAttempt:
     except (ValueError, msgspec.DecodeError):
         attempt = None
     if attempt is None or not hmac.compare_digest(attempt.state.encode(), state.encode()):
-        raise ProviderError("This browser has not begun this sign-in, or too long ago: sign in again.")
+        raise ProviderError("This sign-in has expired or began in another browser: sign in again.")
     return attempt
 
 

@@ -90,7 +90,7 @@ def find_proxy_user(request: Request, settings: Settings) -> SignedInUser | None
         raise unauthorized(f"the header {settings.auth_proxy_header} does not count from {request.remote}: {fix}")
     groups = _header_values(request, settings.auth_proxy_groups_header)
     if len(names) > 1 or len(groups) > 1:
-        raise unauthorized("the proxy has passed on a header by which somebody else names a person: let it remove that")
+        raise unauthorized("the proxy forwarded an identity header from the client: configure it to strip that header")
     try:
         return SignedInUser(validate_user_name(names[0]), tuple(split_groups(groups[0])) if groups else ())
     except ValueError as error:

@@ -81,7 +81,7 @@ def _add_apply(commands: CommandParser, name: str, summary: str) -> None:
 
 def _check_options(arguments: Namespace) -> None:
     if arguments.check and arguments.dry_run:
-        raise UsageError("--check asks no server, but --dry-run does: use one of them")
+        raise UsageError("--check works offline, and --dry-run needs a server: use one of them")
     if not (arguments.files or arguments.more_files):
         raise UsageError("name a FILE or a directory, or - for standard input")
     if arguments.applied_set == "":

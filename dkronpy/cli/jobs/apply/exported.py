@@ -109,7 +109,7 @@ def _export_job(context: CommandContext, shown: Any, *, mask: bool) -> Json:
     except SpecError as error:
         problems += error.errors
     for field, message in problems:
-        context.warn(f"warning: {job.name} can't be created anew from its file: {field}: {message}")
+        context.warn(f"warning: {job.name} can't be recreated from its file: {field}: {message}")
     return document
 
 

@@ -96,7 +96,7 @@ class ReplicatedHistory(SqliteHistory):
         except HistoryDamagedError as error:
             if not self._peer_addresses():
                 raise
-            log.warning("%s; this server copies it anew from another one", error.fault)
+            log.warning("%s; this server copies it again from another server", error.fault)
         await self._file.discard_copy()
 
     async def close(self) -> None:
@@ -153,7 +153,7 @@ class ReplicatedHistory(SqliteHistory):
         number = state.position.number
         await history_log.load()
         if number < history_log.tail.number:
-            log.warning("the history lacks what only the other servers have stored while this one was away")
+            log.warning("the history lacks the runs that the other servers recorded while this server was down")
         while entries := await history_log.read(number):
             await self._file.apply(entries)
             number = entries[-1][0]

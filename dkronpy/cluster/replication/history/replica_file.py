@@ -93,7 +93,7 @@ class ReplicaFile:
             yield
         except HistoryDamagedError as error:
             self.damage = self.damage or error.fault
-            raise HistoryDamagedError(error.fault, "this server copies it anew from another one") from error
+            raise HistoryDamagedError(error.fault, "this server copies it again from another server") from error
 
     async def read_state(self) -> ReplicaState | None:
         """Return the file's replication state, or None if the file follows no log."""

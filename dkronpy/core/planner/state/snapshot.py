@@ -44,4 +44,4 @@ class SchedulerSnapshot(msgspec.Struct, frozen=True):
     """What hosts have reported about external runs, by job and id."""
     node_limits: Mapping[str, NodeLimits] = {}
     reports_sent: frozenset[ExecutionKey] = frozenset()
-    """Executions whose reports (mails, web hooks) were delivered or given up."""
+    """Executions whose reports (mails, webhooks) were delivered or given up."""

@@ -1,4 +1,4 @@
-"""The routes of channels. A channel is a destination of notifications: mail, a web hook or a chat service."""
+"""The routes of channels. A channel is a destination of notifications: mail, a webhook or a chat service."""
 
 from __future__ import annotations
 

@@ -297,7 +297,7 @@ class NotificationExplainer:
         ends = [*([self._show(end)] if end else []), *(["the job's next success"] if silence.until_success else [])]
         words = f"{what} by {user_name(silence.by)} until {' or '.join(ends)}"
         words = to_sentence(f"{words}: {silence.reason}" if silence.reason else words)
-        return ChannelVerdict(NotifiedState.SILENCED, f"{words} Only what is still broken then is told.")
+        return ChannelVerdict(NotifiedState.SILENCED, f"{words} Only jobs that still fail then are reported.")
 
     def _explain_threshold(self) -> ChannelVerdict | None:
         """Explain that the failures have not reached the job's `notify.after`, if so."""
@@ -343,11 +343,9 @@ class NotificationExplainer:
                 "lacks. Ask about the job that it waits for."
             )
         elif ordinary and any(one.reason == Reason.PAUSED for one in failed):
-            words = "A run that a pause skips is only told if the job is urgent, or if it was its last one."
+            words = "A run that a pause skips is only reported if the job is urgent, or if it was its last one."
         elif ordinary and failed and all(map(_was_displaced, failed)):
-            words = (
-                "A run that gives way to another one is only told from the third in a row, unless the job is urgent."
-            )
+            words = "Runs skipped or killed for overlap are reported from the third in a row, unless the job is urgent."
         elif keeps_incidents and 0 < records.streak.ended <= records.decision_time:
             words = "The job worked again before a message was due, and what is over opens no incident."
         else:

@@ -43,7 +43,7 @@ _EVENT_WORDS: Final = {
     NotifyEvent.RECOVERY: "when it works again",
     NotifyEvent.UNUSUAL: "when a run looks unusual",
 }
-_REPORT_WORDS: Final = {"mail": "the owner by mail", "webhook": "a web hook", "cronitor": "Cronitor"}
+_REPORT_WORDS: Final = {"mail": "the owner by mail", "webhook": "a webhook", "cronitor": "Cronitor"}
 _Chooser = Literal["job", "rule", "default", "receives"]
 
 

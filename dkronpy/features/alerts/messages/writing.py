@@ -1,4 +1,4 @@
-"""Turns the facts about a notification into a message for users, and into a JSON payload for web hooks.
+"""Turns the facts about a notification into a message for users, and into a JSON payload for webhooks.
 
 A notification has one *subject* for each job or cluster alarm that it is about."""
 

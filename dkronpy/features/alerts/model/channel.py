@@ -1,4 +1,4 @@
-"""Defines and validates channels. A channel is a destination for notifications: mail, a chat, a pager or a web hook."""
+"""Defines and validates channels. A channel is a destination for notifications: mail, a chat, a pager or a webhook."""
 
 from __future__ import annotations
 
@@ -204,13 +204,13 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     escalate: Escalation | None = None
     """Who is notified next if nobody acknowledges a job's failure."""
     slack: ServiceUrl = ""
-    """The URL of an incoming web hook of Slack. Secret."""
+    """The URL of an incoming webhook of Slack. Secret."""
     teams: ServiceUrl = ""
-    """The URL of a workflow's web hook in Microsoft Teams. Secret."""
+    """The URL of a workflow's webhook in Microsoft Teams. Secret."""
     mattermost: ServiceUrl = ""
-    """The URL of an incoming web hook of Mattermost. Secret."""
+    """The URL of an incoming webhook of Mattermost. Secret."""
     discord: ServiceUrl = ""
-    """The URL of a web hook of Discord. Secret."""
+    """The URL of a webhook of Discord. Secret."""
     ntfy: channel_services.Ntfy | None = None
     pagerduty: channel_services.EventsIntegration | None = None
     opsgenie: channel_services.Integration | None = None

@@ -102,7 +102,7 @@ def _paging_kind(name: str, title: str, label: str, help: str, *, url: str = "",
 
 
 JSM_SERVER_URL: Final = "https://api.atlassian.com/jsm/ops/integration"
-_FROM_SETTINGS_HELP: Final = "that of the servers' settings"
+_FROM_SETTINGS_HELP: Final = "from the servers' settings"
 _TLS_LABELS: Final = {"auto": "automatic", "starttls": "STARTTLS", "tls": "TLS", "none": "none"}
 
 CHANNEL_KINDS: Final[Mapping[str, ChannelKind]] = {
@@ -114,7 +114,7 @@ CHANNEL_KINDS: Final[Mapping[str, ChannelKind]] = {
             ChannelInput("mail.port", "Port", "--port", "PORT", "0 is the usual port for the encryption", "number"),
             ChannelInput("mail.encryption", "Encryption", "--encryption", None, type="choice", choices=_TLS_LABELS),
             ChannelInput("mail.sender", "Sender", "--sender", "ADDRESS", default=_FROM_SETTINGS_HELP),
-            ChannelInput("mail.username", "User", "--username", "NAME"),
+            ChannelInput("mail.username", "User", "--username", "NAME", "the SMTP user"),
             ChannelInput("mail.password", "Password", "--password", "PASSWORD", secret=True),
         ),
         target=", ".join,
@@ -146,7 +146,7 @@ CHANNEL_KINDS: Final[Mapping[str, ChannelKind]] = {
         "alertmanager", "Alertmanager", "an Alertmanager, such as http://alertmanager:9093", keeps_incidents=True
     ),
     "webhook": ChannelKind(
-        "Web hook",
+        "Webhook",
         (
             ChannelInput(
                 "webhook.url", "URL", "--webhook", "URL",

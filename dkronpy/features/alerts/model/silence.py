@@ -103,7 +103,7 @@ class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
         if not (self.jobs or self.nodes or self.channels):
             raise ValueError("the silence has no condition: name jobs, nodes or channels; jobs: ['*'] are all")
         if self.duration and self.until:
-            raise ValueError("the silence has two ends: give either for or until")
+            raise ValueError("for and until can't be combined: give one of them")
 
     def to_silence(self, now: TimeNs, by: str, broken: Container[str]) -> Silence:
         """Return a silence that begins now. `broken` has the names of all broken jobs. Raises SpecError."""

@@ -167,7 +167,7 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
             if jobs:
                 is_recipient = any(name in (job.notify.to or ()) for job in jobs.values())
                 field = "notify.to" if is_recipient else "notify.escalate.to"
-                raise HasDependentsError(field, f"jobs name channel {name!r}: {join_names(sorted(jobs))}")
+                raise HasDependentsError(field, f"jobs use channel {name!r}: {join_names(sorted(jobs))}")
             channels = self._mirror.table(CHANNELS).items()
             if users := sorted(user for user, stored in channels if name in _escalation_targets(stored.value.channel)):
                 raise HasDependentsError("escalate.to", f"channels escalate to channel {name!r}: {join_names(users)}")
@@ -192,7 +192,7 @@ def parse_channel(name: str, data: Mapping[str, Any]) -> Channel:
         raise SpecError([("name", f"{OWNER_CHANNEL!r} stands for the owner_email of each job: choose another name")])
     channel = parse_document(Channel, data)
     if name in (targets := _escalation_targets(channel)):
-        problem = "is this channel, which has been told already: name another one"
+        problem = "is this channel, which has already been notified: name another channel"
         raise SpecError([(f"escalate.to.{targets.index(name)}", problem)])
     if channel.notifier and (problems := notifier_problems(channel.notifier, channel.notifier_config)):
         raise SpecError([*problems])

@@ -132,7 +132,7 @@ class SilenceWriter(Writer):
             if job not in self._mirror.jobs:
                 raise JobNotFoundError(job)
             if failing_since(state_of(self._mirror, job)) is None:
-                raise NotBrokenError("", f"job {job!r} is not broken: to hear nothing of its next failure, silence it")
+                raise NotBrokenError("", f"job {job!r} is not failing: to suppress its next alert, silence it")
             taken = (old for old in silences_of(self._mirror, job).values() if old.taken and not is_over(old, now))
             return spec.to_silence(job, now, by, next((old.reason for old in taken), ""))
 

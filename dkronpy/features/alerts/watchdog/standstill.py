@@ -183,7 +183,7 @@ class StandstillReporter:
             async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
                 await self.alarms.raise_alarm(STANDSTILL_ALARM, alarm)
         except (StoreError, TimeoutError) as error:
-            log.warning("can't record the end of a standstill yet: %s", str(error) or "the store does not answer")
+            log.warning("can't yet record that scheduling has resumed: %s", str(error) or "the store does not answer")
             return
         self._broadcast_event(StandstillEventType.OVER)
         self._forget()

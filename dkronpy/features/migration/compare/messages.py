@@ -44,7 +44,7 @@ _CAUSE_MESSAGES: Final = {
     MismatchCause.ENVIRONMENT: "the command behaves differently here; compare its user, directory and environment",
     MismatchCause.CHANGED_THERE: "{detail}",
     MismatchCause.CANNOT_START: "{detail}. Until it can start, a cutover is refused",
-    MismatchCause.FAILS_HERE: "{detail}; mend it, or return it with dkron give-back",
+    MismatchCause.FAILS_HERE: "{detail}; fix it, or roll it back with dkron give-back",
 }
 REMARK_MESSAGES: Final = {
     ComparisonRemark.INTERVAL: "The intervals are equal, but count from different starts.",

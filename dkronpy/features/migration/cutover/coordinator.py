@@ -191,7 +191,7 @@ class CutoverCoordinator:
         job = subject.job
         combined = cutover_rules.combine_results(results, begun=subject.job.awaits_cutover)
         if combined.refused:
-            log.warning("can't switch the job: %s", combined.refused, extra={"job": job.name})
+            log.warning("can't cut over or roll back the job: %s", combined.refused, extra={"job": job.name})
             return await _try_write(self._writer.cancel_cutover(job, combined.refused))
         if combined.waiting:
             await _try_write(self._writer.record_wait_reason(job, combined.waiting))
@@ -211,6 +211,6 @@ async def _try_write(write: Coroutine[Any, Any, None]) -> bool:
     try:
         await write
     except (StoreError, JobError) as error:
-        log.warning("can't record a step of a switch, trying again: %s", error)
+        log.warning("can't record a step of a cutover or rollback, trying again: %s", error)
         return False
     return True

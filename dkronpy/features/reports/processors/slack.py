@@ -1,4 +1,4 @@
-"""The output processor that sends a message about an execution to an incoming web hook of Slack."""
+"""The output processor that sends a message about an execution to an incoming webhook of Slack."""
 
 from __future__ import annotations
 
@@ -36,11 +36,11 @@ async def send_to_slack(options: SlackProcessorConfig, result: ProcessorInput) -
         body["channel"] = options.channel
     if team.bot_name:
         body["username"] = team.bot_name
-    where = f"Slack's web hook of the team {options.team!r}"
+    where = f"Slack's webhook of the team {options.team!r}"
     token = team.webhook_url.rpartition("/")[2]
     await send_request("POST", team.webhook_url, msgspec.json.encode(body), where, secrets=[token])
 
 
 def _escape(text: str) -> str:
-    """Return text in which neither Slack nor a chat that imitates its web hooks finds a mention."""
+    """Return text in which neither Slack nor a chat that imitates its webhooks finds a mention."""
     return without_mentions(escape_for_slack(text))

@@ -111,7 +111,9 @@ class Auditor(Writer):
             async with asyncio.timeout(SHUTDOWN_FLUSH_TIMEOUT_SECONDS):
                 await self._flush()
         except (contract.StoreError, TimeoutError) as error:
-            log.warning("%d acts are not in the store: %s", len(self._unwritten), str(error) or "it does not answer")
+            log.warning(
+                "%d audit events are not in the store: %s", len(self._unwritten), str(error) or "it does not answer"
+            )
 
     async def _flush(self) -> None:
         while part := dict(list(self._unwritten.items())[:_EVENTS_PER_COMMIT]):

@@ -327,7 +327,7 @@ class LinkWriter(Writer):
             raise LinkExpiredError("", fault)
         if check_owner(name, link.value):  # users of a link don't learn who its owner is
             fix = "ask an administrator to take it over"
-            raise LinkExpiredError("", f"the link has ended with its owner's access: {fix}")
+            raise LinkExpiredError("", f"the link is invalid, because its owner has lost access: {fix}")
         return id, link
 
     async def ensure_secret(self) -> LinkSecret:

@@ -93,7 +93,7 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
                     break
                 if error.failure is CallFailureKind.FULL:
                     fix = "raise maxmemory, or free space on its disk"
-                    raise contract.StoreFullError(f"redis has no room: {fix} ({reason})") from error
+                    raise contract.StoreFullError(f"redis is out of space: {fix} ({reason})") from error
                 endpoints.fail_over(pipeline, reason)
             else:
                 if revision < 0:

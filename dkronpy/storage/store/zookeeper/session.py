@@ -118,7 +118,7 @@ class ZooKeeperSession:
             if isinstance(result, exceptions.QuotaExceededError):
                 raise StoreFullError(
                     f"ZooKeeper's quota for {ROOT_PATH} is used up: raise it in zkCli.sh with 'setquota -B BYTES "
-                    f"{ROOT_PATH}' or 'setquota -N NODES {ROOT_PATH}'. Even deleting jobs needs room"
+                    f"{ROOT_PATH}' or 'setquota -N NODES {ROOT_PATH}'. Even deleting jobs needs space"
                 )
             if isinstance(result, exceptions.NoAuthError):
                 raise _translate_error(result)

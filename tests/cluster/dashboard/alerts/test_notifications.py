@@ -18,7 +18,7 @@ ONE = {"server": "true:1"}
 
 @pytest.fixture
 def hook(dashboard: Dashboard) -> Generator[Receiver]:
-    """A web hook. Its channels are deleted in the end, so that other tests send nothing."""
+    """A webhook. Its channels are deleted in the end, so that other tests send nothing."""
     with receiver() as found:
         yield found
         dashboard.browser.open("about:blank")
@@ -37,7 +37,7 @@ def test_a_channel_is_told_about_a_failure(dashboard: Dashboard, hook: Receiver)
     browser.shows("There is no channel, so nobody hears of failures.")
     browser.click("a", "New channel")
     browser.fill("#field-name", "chat")
-    browser.click(".mode", "Web hook")
+    browser.click(".mode", "Webhook")
     browser.fill("#field-webhook-url", "nowhere")
     browser.click("button", "Add a rule")
     browser.fill("#field-rules-0-jobs", "told*")

@@ -66,7 +66,7 @@ def test_the_disks_of_a_majority_go_back_in_time(make_cluster, tmp_path, newest_
         os.kill(frozen, signal.SIGCONT)
     else:
         cluster.launch(s3)
-    until(lambda: "cluster anew" in s3.logged(), 90, "the third server notices")
+    until(lambda: "cluster again" in s3.logged(), 90, "the third server notices")
     cluster.wait_for_store()
     assert roles(s1) == roles(s2) == roles(s3)
     assert (s3.data / "store.old.db").exists()
@@ -80,8 +80,8 @@ def test_an_agent_keeps_the_old_majority_from_leading_after_a_paused_recovery(ma
     (s1, s2, s3), (agent,) = cluster.servers, cluster.agents
     jobs_run(cluster)
     lose(s1, s2)
-    until(lambda: "majority without s1, s2" in s3.problems(), 60, "the survivor says what to do")
-    assert "The store has no majority." in s3.dkron("cluster", "status", "--format=pretty", code=4)
+    until(lambda: "quorum without s1, s2" in s3.problems(), 60, "the survivor says what to do")
+    assert "The store has no quorum." in s3.dkron("cluster", "status", "--format=pretty", code=4)
     said = s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes", "--paused")
     assert "s3 has the newest data" in said
     assert said == Mentions("of job0, job1. … --paused")

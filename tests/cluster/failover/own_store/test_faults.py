@@ -143,7 +143,7 @@ def test_a_partition_removes_nobody(
         leader, others = leader_and_others(cluster)
         net.cut(leader.name, *(other.host for other in others))
         until(lambda: others[0].store_members().get(leader.name) == "unavailable", 60, "the others miss the leader")
-        until(lambda: "the store has no majority" in leader.problems(), 60, "the leader says what is wrong")
+        until(lambda: "the store has no quorum" in leader.problems(), 60, "the leader says what is wrong")
         assert len(others[0].store_members()) == 3
         net.heal(leader.name)
 

@@ -96,7 +96,7 @@ def test_one_survivor_recovers_and_the_others_join_it(three: Cluster, table: dic
     since = int(time.time()) + 1
     jobs_run(three)
     lose(s1, s2)
-    until(lambda: "majority without s1, s2" in s3.logged(), 60, "the survivor says what to do")
+    until(lambda: "quorum without s1, s2" in s3.logged(), 60, "the survivor says what to do")
     assert "add --yes" in s3.dkron("cluster", "recover", f"--data-dir={s3.data}", code=2)
     s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes")
     jobs_run(three)
@@ -126,7 +126,7 @@ def test_a_survivor_that_restarts_says_why_it_waits_and_recovers_from_a_snapshot
     assert refusal == Mentions(f"no server … {s3.data} … --data-dir")
     three.launch(s3)
     until(lambda: "dkron cluster recover" in s3.problems(), 60, "the survivor says what to do")
-    assert "majority without s1, s2" in s3.dkron("members", code=4)
+    assert "quorum without s1, s2" in s3.dkron("members", code=4)
 
     recover = ["cluster", "recover", f"--data-dir={s3.data}", "--yes"]
     assert "can't use the snapshot" in s3.dkron(*recover, f"--snapshot={three.witness.parent / 's3' / 'log'}", code=1)

@@ -48,7 +48,7 @@ def test_a_full_store_gets_room_again(make_cluster: Callable[..., Cluster]) -> N
         return True
 
     runs = 0
-    while not any("etcd has room again" in each.logged() for each in cluster.servers):
+    while not any("etcd has free space again" in each.logged() for each in cluster.servers):
         assert runs < 200, "the store has taken more than its quota"
         until(partial(write, time.time_ns()), 120, "the store takes the write")
         runs += 1

@@ -30,7 +30,7 @@ def test_servers_stay_on_the_etcd_that_has_worked(make_cluster: Callable[..., Cl
     fallback = Mentions(f"crashed … stays on {version}")
     until(lambda: all(fallback in s.logged().splitlines() for s in cluster.servers), 100, "all have gone back")
     cluster.wait_for_store()
-    assert not any("joins the cluster anew" in server.logged() for server in cluster.servers)
+    assert not any("joins the cluster again as a new member" in server.logged() for server in cluster.servers)
 
     install(program, "9.0.0")
     s2.stop()

@@ -258,7 +258,7 @@ async def test_a_sign_in_that_this_browser_did_not_begin_counts_for_nothing(node
     at_provider = await api.session.get(begun.headers["Location"], allow_redirects=False)
     back = "/v1/sign-in/callback?" + at_provider.headers["Location"].partition("?")[2]
     async with browser(node) as other:
-        assert "not begun" in await (await other.get(back)).text()
+        assert "another browser" in await (await other.get(back)).text()
     wrong = await api.get(back.replace("state=", "state=x"))
     assert wrong.status == 400
     assert not node.mirror.sessions
@@ -272,8 +272,8 @@ async def test_a_sign_in_that_this_browser_did_not_begin_counts_for_nothing(node
         ({"iss": "https://other.example"}, "iss"),
         ({"exp": 1_700_000_000}, "expired"),
         ({"nonce": "another"}, "nonce"),
-        ({"preferred_username": None}, "doesn&#x27;t say your name"),
-        ({"preferred_username": None, "email": "a@b", "email_verified": False}, "doesn&#x27;t say your name"),
+        ({"preferred_username": None}, "sent no user name"),
+        ({"preferred_username": None, "email": "a@b", "email_verified": False}, "sent no user name"),
     ],
 )
 async def test_rejects_statements_that_are_not_for_this_sign_in(

@@ -264,7 +264,7 @@ async def test_channels_escalate_to_other_channels(api: TestClient) -> None:
     assert "dkron channel set boss" in await refusal("owner", "boss")
     await put(api, "boss", 201, webhook=HOOK)
     await put(api, "ops", 201, webhook=HOOK, escalate={"to": ["owner", "boss"]})
-    assert "name another one" in await refusal("ops")
+    assert "name another channel" in await refusal("ops")
     assert "ops" in await problem(await api.delete("/v1/channels/boss"), 409, "escalate.to")
     for name in ("ops", "boss"):
         async with api.delete(f"/v1/channels/{name}") as response:

@@ -129,7 +129,7 @@ async def test_when_a_success_ends_it(node: ApiNode, api: TestClient, body: Any,
         ({"jobs": ["*"]}, "for", "is missing"),
         ({"jobs": ["job1"], "for": "0s"}, "for", "at least 1s"),
         ({"jobs": ["job1"], "for": 2}, "for", "unit"),
-        ({"jobs": ["job1"], "for": "1h", "until": format_rfc3339(NOW + HOUR)}, "", "either for or until"),
+        ({"jobs": ["job1"], "for": "1h", "until": format_rfc3339(NOW + HOUR)}, "", "for and until"),
         ({"jobs": ["job1"], "until": format_rfc3339(NOW)}, "until", "has passed"),
         ({"nodes": ["n1"], "until_success": True}, "until_success", "exactly one job"),
         ({"jobs": ["job1"], "windows": [AT_NOON | {"schedule": "noon"}]}, "windows.0.schedule", "has 1 field"),
@@ -189,7 +189,7 @@ async def test_outages_show_what_covers_them_for_all_channels(node: ApiNode, api
 async def test_a_failure_is_taken_and_given_back(node: ApiNode, api: TestClient) -> None:
     await create(api)
     path = "/v1/jobs/job1/acknowledgement"
-    assert "is not broken" in await problem(await api.post(path), 409)
+    assert "is not failing" in await problem(await api.post(path), 409)
     await problem(await api.post("/v1/jobs/nobody/acknowledgement"), 404)
     await node.state("job1", outage=BROKEN)
     first = await (await api.post(path)).json()

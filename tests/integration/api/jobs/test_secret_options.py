@@ -256,7 +256,7 @@ async def test_a_dry_run_can_count_on_secrets_that_the_roles_cover(signed_in: Si
     body = {"jobs": [job("a-1", **ssh(key={"secret": "a-1-key"}))], "dry_run": True}
     async with ann.post("/v1/apply", json={**body, "secrets": ["a-1-key"]}) as response:
         assert [row["action"] for row in await response.json()] == ["created"]
-    assert "cover no secret" in await problem(await ann.post("/v1/apply", json={**body, "secrets": ["b-1"]}), 403)
+    assert "allow a secret" in await problem(await ann.post("/v1/apply", json={**body, "secrets": ["b-1"]}), 403)
     await problem(await ann.post("/v1/apply", json={**body, "dry_run": False, "secrets": ["a-1-key"]}), 400)
 
 

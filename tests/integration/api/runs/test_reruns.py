@@ -106,7 +106,7 @@ async def test_the_nodes_of_a_rerun(
         (ran(state="success"), {}, {"nodes": "failed"}, 409, "succeeded on"),
         (ran(group=NEXT_NIGHT), {}, {}, 404, "backfill"),
         (ran("", "missed", count=2, last=NEXT_NIGHT), {}, {}, 409, f"--to {format_rfc3339(NEXT_NIGHT)}"),
-        (ran("", "skipped", fire=2 * NOW), {}, {}, 409, "yet to come"),
+        (ran("", "skipped", fire=2 * NOW), {}, {}, 409, "in the future"),
         (ran(env={"KEY": "{{ secret:gone }}"}), {}, {}, 400, "no secret"),
     ],
 )
@@ -138,7 +138,7 @@ async def test_reruns_work_off_the_failures_newest_first(node: ApiNode, api: Tes
     assert (again["rerun_of"], again["scheduled_time"], again["nodes"]) == (str(NIGHT), format_rfc3339(NIGHT), ["b"])
     await carry_out(node, {"b": "success"})
     assert "made up for" in await problem(await api.post(RERUN), 409)
-    assert "no recent failure" in await problem(await api.post(NEWEST), 409)
+    assert "no recent unresolved failure" in await problem(await api.post(NEWEST), 409)
     await rerun(api, nodes="all")
 
 

@@ -1,4 +1,4 @@
-"""Notifications to web hooks, sent to a real server."""
+"""Notifications to webhooks, sent to a real server."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ async def test_a_template() -> None:
 async def test_a_server_that_fails_hangs_and_recovers(monkeypatch: pytest.MonkeyPatch) -> None:
     with receiver() as server:
         here = await world(server, headers={"Authorization": "Bearer abcdef"})
-        name = f"the web hook at {server.url.removeprefix('http://')}"
+        name = f"the webhook at {server.url.removeprefix('http://')}"
         server.status, server.answer = 500, "the disk is full"
         assert await why(here) == f"{name} answered 500: the disk is full"
         server.answer = "no rights for /hook/geheim"

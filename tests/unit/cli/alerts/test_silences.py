@@ -66,7 +66,7 @@ def test_a_time_of_day_is_the_next_one(dkron: Dkron, server: FakeServer) -> None
         ("job silence db-*", "say when the silence ends"),
         ("job silence backup --no-until-success", "say when the silence ends"),
         ("node silence n2", "say when the silence ends"),
-        ("job silence backup db-* --until-success", "not for patterns"),
+        ("job silence backup db-* --until-success", "used with patterns"),
         ("job silence backup --for 1h --until 07:00", "give one of them"),
         ("job silence backup --until 2h", "a duration in --for"),
         ("job silence backup --schedule @daily", "--schedule needs --for"),

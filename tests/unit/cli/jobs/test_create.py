@@ -82,6 +82,11 @@ def test_a_check_of_data(dkron: Dkron, server: FakeServer) -> None:
     assert server.seen("PUT")[0].body["executor_config"] == {"statement": "SELECT 1", "fail_if": "rows > 0"}
 
 
+def test_the_hint_for_an_external_job_is_to_report_its_runs(dkron: Dkron, server: FakeServer) -> None:
+    server.on("PUT", "/v1/jobs/a", make_job("a", executor="external"))
+    assert "dkron record a" in dkron("job", "create", "a", "--executor", "external").out
+
+
 def test_an_executor_that_some_nodes_have(dkron: Dkron, server: FakeServer) -> None:
     server.on("PUT", "/v1/jobs/a", make_job("a", executor="docker"))
     server.on("GET", "/v1/executors/docker", executor())

@@ -90,7 +90,7 @@ def test_forget_checks_all_names_first(dkron: Dkron, server: FakeServer) -> None
     ("argv", "message"),
     [
         (["--forget"], "takes the names of jobs"),
-        (["--node", "a"], "belong to --log"),
+        (["--node", "a"], "only work with --log"),
         (["--agreed-for", "soon"], "--agreed-for: "),
         (["--log", "x", "--timezone", "Mars"], "--timezone: "),
     ],

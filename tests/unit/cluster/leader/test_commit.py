@@ -72,6 +72,6 @@ async def test_steps_down_if_the_store_takes_only_smaller_steps_than_planned() -
         return await MemoryStore.commit(store, guards, operations)
 
     store.commit = shrink_and_commit
-    with pytest.raises(LeadershipLostError, match="takes only smaller steps"):
+    with pytest.raises(LeadershipLostError, match="needs smaller transactions"):
         await committer.commit(step)
     assert committer.max_changes < MAX_COMMIT_PARTS

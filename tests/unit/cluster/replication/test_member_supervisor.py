@@ -43,7 +43,7 @@ def joining(complaint: str) -> member_supervisor.MemberSupervisor:
 
 async def test_asks_again_if_its_seat_was_taken_back() -> None:
     server = joining("server error: the member has been permanently removed from the cluster")
-    assert "seat was taken back" in await server.run()
+    assert "membership was revoked" in await server.run()
 
 
 async def test_asks_again_if_the_members_have_changed() -> None:

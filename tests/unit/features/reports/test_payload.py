@@ -1,4 +1,4 @@
-"""The payloads of web hooks: what Dkron's documentation shows works, and values stay text."""
+"""The payloads of webhooks: what Dkron's documentation shows works, and values stay text."""
 
 from __future__ import annotations
 

@@ -47,7 +47,7 @@ class OutgoingMessage(NamedTuple):
         return max(severity_of(job.subject) for job in self.facts.subjects)
 
     def as_json(self) -> dict[str, Any]:
-        """Return the JSON payload that web hooks and notifier plug-ins get."""
+        """Return the JSON payload that webhooks and notifier plug-ins get."""
         return build_payload(self.id, self.facts, self.message)
 
 

@@ -1,4 +1,4 @@
-"""Delivers messages to a web hook of Discord, as embeds.
+"""Delivers messages to a webhook of Discord, as embeds.
 Format and limits follow discord/discord-api-docs."""
 
 from __future__ import annotations

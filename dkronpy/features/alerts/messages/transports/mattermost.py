@@ -1,4 +1,4 @@
-"""Delivers messages to an incoming web hook of Mattermost. Links stay in the text: its buttons can't open URLs.
+"""Delivers messages to an incoming webhook of Mattermost. Links stay in the text: its buttons can't open URLs.
 Format and limits follow the server's code in mattermost/mattermost."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Delivers messages to an incoming web hook of Slack, as blocks.
+"""Delivers messages to an incoming webhook of Slack, as blocks.
 
 Links are not buttons: Slack shows a warning beside a button unless an app answers the click.
 Format and limits follow the Block Kit types in slackapi/node-slack-sdk."""

@@ -1,4 +1,4 @@
-"""Delivers messages to the web hook of a workflow in Microsoft Teams, as an Adaptive Card.
+"""Delivers messages to the webhook of a workflow in Microsoft Teams, as an Adaptive Card.
 Format and limits follow Microsoft Learn (Teams connector, incoming webhooks, Adaptive Cards)."""
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.util.plain_text import sanitize_text, to_single_line
 
 _MAX_BODY_BYTES: Final = 20_000
-"""Teams allows about 28 KB, including what it adds. The web hook accepts more, but the workflow then fails silently."""
+"""Teams allows about 28 KB, including what it adds. The webhook accepts more, but the workflow then fails silently."""
 _REFUSAL_PATTERN: Final = re.compile(rb"endpoint returned HTTP error (\d{3})")
-"""The web hook of a Teams connector reports a failure with this text, although its status is 200."""
+"""The webhook of a Teams connector reports a failure with this text, although its status is 200."""
 
 
 class TeamsTransport(ChannelTransport, kind="teams"):
@@ -26,7 +26,7 @@ class TeamsTransport(ChannelTransport, kind="teams"):
         body = shorten_to_fit(outgoing.message, _build_body, lambda body: json_size(body) <= _MAX_BODY_BYTES)
         response = await post(channel.teams, body, "Teams")
         if refused := _REFUSAL_PATTERN.search(response):
-            raise DeliveryError(f"the web hook took the message, but Teams answered {refused[1].decode()}")
+            raise DeliveryError(f"the webhook accepted the message, but Teams answered {refused[1].decode()}")
 
 
 def _build_body(message: AlertMessage) -> Json:

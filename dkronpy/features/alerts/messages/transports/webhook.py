@@ -1,4 +1,4 @@
-"""Delivers messages to generic web hooks, as a JSON object or in the form of a user's template."""
+"""Delivers messages to generic webhooks, as a JSON object or in the form of a user's template."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from dkronpy.features.alerts.messages.transports import ChannelTransport, Outgoi
 from dkronpy.features.alerts.model.channel import Channel, Webhook
 from dkronpy.util.net.hosts import join_host_port
 
-# ---- The templates of web hooks: text with `{{field}}`, or `{{field|filter}}`.
+# ---- The templates of webhooks: text with `{{field}}`, or `{{field|filter}}`.
 
 _PLACEHOLDER_PATTERN: Final = re.compile(r"\{\{(.{0,100}?)\}\}")  # Without a limit, each `{{` would read to the end.
 
@@ -70,7 +70,7 @@ def _choose_escaper(type: str) -> Callable[[str], str]:
     return escape if kind.endswith(("html", "xml")) else str
 
 
-# ---- Calls web hooks.
+# ---- Calls webhooks.
 
 
 class WebhookTransport(ChannelTransport, kind="webhook"):
@@ -80,7 +80,7 @@ class WebhookTransport(ChannelTransport, kind="webhook"):
         parts = urlsplit(hook.url)
         headers = _build_headers(hook)
         values = outgoing.as_json()
-        where = f"the web hook at {join_host_port(parts.hostname or '', parts.port)}"
+        where = f"the webhook at {join_host_port(parts.hostname or '', parts.port)}"
         headers["Idempotency-Key"] = outgoing.id
         try:
             body = render(hook.body, values, headers["Content-Type"]) if hook.body else _default_body(values)

@@ -2,27 +2,27 @@
 export const KINDS = {
   mail: { title: "Mail", offer: "Mail", inputs: [
     {"path": "mail.to", "label": "Receivers", "help": "mail to these addresses", "type": "items"},
-    {"path": "mail.host", "label": "Mail server", "type": "text", "default": "that of the servers’ settings"},
+    {"path": "mail.host", "label": "Mail server", "type": "text", "default": "from the servers’ settings"},
     {"path": "mail.port", "label": "Port", "help": "0 is the usual port for the encryption", "type": "number"},
     {"path": "mail.encryption", "label": "Encryption", "type": "choice", "choices": {"auto": "automatic", "starttls": "STARTTLS", "tls": "TLS", "none": "none"}},
-    {"path": "mail.sender", "label": "Sender", "type": "text", "default": "that of the servers’ settings"},
-    {"path": "mail.username", "label": "User", "type": "text"},
+    {"path": "mail.sender", "label": "Sender", "type": "text", "default": "from the servers’ settings"},
+    {"path": "mail.username", "label": "User", "help": "the SMTP user", "type": "text"},
     {"path": "mail.password", "label": "Password", "type": "text", "secret": true},
   ] },
   slack: { title: "Slack", offer: "Slack", inputs: [
-    {"path": "slack", "label": "URL", "help": "an incoming web hook of Slack", "type": "url", "secret": true},
+    {"path": "slack", "label": "URL", "help": "a Slack incoming webhook", "type": "url", "secret": true},
   ] },
   teams: { title: "Teams", offer: "Teams", inputs: [
-    {"path": "teams", "label": "URL", "help": "the web hook of a workflow in Microsoft Teams", "type": "url", "secret": true},
+    {"path": "teams", "label": "URL", "help": "the webhook of a Microsoft Teams workflow that posts the card", "type": "url", "secret": true},
   ] },
   mattermost: { title: "Mattermost", offer: "Mattermost", inputs: [
-    {"path": "mattermost", "label": "URL", "help": "an incoming web hook of Mattermost", "type": "url", "secret": true},
+    {"path": "mattermost", "label": "URL", "help": "a Mattermost incoming webhook", "type": "url", "secret": true},
   ] },
   discord: { title: "Discord", offer: "Discord", inputs: [
-    {"path": "discord", "label": "URL", "help": "a web hook of Discord", "type": "url", "secret": true},
+    {"path": "discord", "label": "URL", "help": "a Discord webhook; add ?thread_id=ID for a thread or forum", "type": "url", "secret": true},
   ] },
   ntfy: { title: "ntfy", offer: "ntfy", inputs: [
-    {"path": "ntfy.url", "label": "URL", "help": "a topic of ntfy, such as https://ntfy.sh/TOPIC", "type": "url", "secret": true},
+    {"path": "ntfy.url", "label": "URL", "help": "an ntfy topic, such as https://ntfy.sh/TOPIC", "type": "url", "secret": true},
     {"path": "ntfy.token", "label": "Access token", "help": "for a protected topic", "type": "text", "secret": true},
   ] },
   pagerduty: { title: "PagerDuty", offer: "PagerDuty", inputs: [
@@ -40,8 +40,8 @@ export const KINDS = {
   alertmanager: { title: "Alertmanager", offer: "Alertmanager", inputs: [
     {"path": "alertmanager", "label": "URL", "help": "an Alertmanager, such as http://alertmanager:9093", "type": "url", "secret": true},
   ] },
-  webhook: { title: "Web hook", offer: "Web hook", inputs: [
-    {"path": "webhook.url", "label": "URL", "help": "an HTTP request to this URL, of which only the server is shown", "type": "url", "secret": true},
+  webhook: { title: "Webhook", offer: "Webhook", inputs: [
+    {"path": "webhook.url", "label": "URL", "help": "any HTTP endpoint; only its host is shown later", "type": "url", "secret": true},
     {"path": "webhook.method", "label": "Method", "type": "text", "default": "POST"},
     {"path": "webhook.headers", "label": "Headers", "type": "pairs", "secret": true},
     {"path": "webhook.body", "label": "Body", "help": "a template", "type": "lines", "default": "a JSON object with everything that the message says"},
@@ -50,7 +50,7 @@ export const KINDS = {
     {"path": "apprise", "label": "URL", "help": "a service that Apprise knows, such as tgram://TOKEN/CHAT", "type": "url", "secret": true},
   ] },
   notifier: { title: "Notifier", offer: "A notifier of a package", inputs: [
-    {"path": "notifier", "label": "Notifier", "help": "a notifier of a package that all servers have", "type": "notifier"},
+    {"path": "notifier", "label": "Notifier", "help": "a plug-in that is installed on all servers", "type": "notifier"},
     {"path": "notifier_config", "label": "Options", "help": "a new notifier needs all its options", "type": "options"},
   ] },
 };

@@ -19,7 +19,7 @@ import { Heading, Logo } from './page.js';
 import { resume } from './pause.js';
 import { SavedViews } from './saved-views.js';
 import { Search, SearchButton } from './search.js';
-import { entryOf, viewOf, VIEWS } from '../views/index.js';
+import { entryOf, manualPageOf, viewOf, VIEWS } from '../views/index.js';
 
 const PATIENCE = 200; // ms of waiting that need no sign
 
@@ -90,6 +90,7 @@ function Side() {
           <option value="auto">Auto</option><option value="light">Light</option><option value="dark">Dark</option>
         </select></label>
       <button type="button" class="link" onClick=${() => (helping.value = true)}><kbd>?</kbd> Keys</button>
+      <p class="manual">Manual: ${manualPageOf(route.value.path)}</p>
       ${who.value?.tokens && html`<${SignOut} />`}
       ${state && html`<p class="node">${state.node}, ${state.version}</p>`}
     </div>

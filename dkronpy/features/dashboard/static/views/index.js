@@ -62,6 +62,32 @@ export function entryOf([first = 'overview']) {
   return TABS[page]?.entry?.name ?? page;
 }
 
+const MANUAL_PAGES = {
+  access: 'docs/guides/teams.md',
+  activity: 'docs/reference/access-control.md',
+  calendars: 'docs/guides/schedule.md',
+  channel: 'docs/reference/channels.md',
+  compare: 'docs/reference/shadows.md',
+  edit: 'docs/reference/job-fields.md',
+  groups: 'docs/guides/retries-and-overlap.md',
+  import: 'docs/guides/from-cron.md',
+  jobs: 'docs/guides/troubleshoot-jobs.md',
+  maintenance: 'docs/guides/silences.md',
+  new: 'docs/guides/run-a-script.md',
+  nodes: 'docs/guides/maintenance.md',
+  notifications: 'docs/guides/alerts.md',
+  runs: 'docs/guides/troubleshoot-jobs.md',
+  secrets: 'docs/guides/secrets.md',
+  silence: 'docs/guides/silences.md',
+  timeline: 'docs/guides/preview-changes.md',
+};
+
+/** The page of the manual that helps with the view at this path. */
+export function manualPageOf([first, , third]) {
+  if (third === 'chain') return 'docs/guides/chains.md';
+  return MANUAL_PAGES[first] ?? MANUAL_PAGES[FORMS[first]] ?? 'docs/guides/dashboard.md';
+}
+
 /**
  * {component, props, key, need} of the view at this path and query. A new `key` creates the view again. `need`: what the user
  * must be allowed to do, see core/access.js.

@@ -53,7 +53,7 @@ function Channels({ channels }) {
     return html`<${Card} title="Channels"><p class="empty">There is no channel that your team may use. An administrator can add one.</p><//>`;
   }
   if (!channels.length) {
-    return html`<${Card} title="Channels"><p class="empty">There is no channel, so nobody hears of failures. A channel sends messages by mail, to a web hook, or to Slack, Teams, PagerDuty and other services.</p><//>`;
+    return html`<${Card} title="Channels"><p class="empty">There is no channel, so nobody hears of failures. A channel sends messages by mail, to a webhook, or to Slack, Teams, PagerDuty and other services.</p><//>`;
   }
   return html`<${Card} title="Channels" flush><div class="scroll"><table class="table as-cards">
     <thead><tr><th scope="col">Name</th><th scope="col">Sends to</th><th scope="col">Notified about</th><th scope="col"><span class="unseen">Actions</span></th></tr></thead>

@@ -135,7 +135,7 @@ class MachineCrontabs:
             except CrontabUnreadableError as error:
                 self._cache[crontab] = error
             except ValueError as error:
-                self._cache[crontab] = CrontabUnreadableError(f"{crontab}: mend the time in dkronpy's comment: {error}")
+                self._cache[crontab] = CrontabUnreadableError(f"{crontab}: fix the time in dkronpy's comment: {error}")
         if isinstance(content := self._cache[crontab], CrontabUnreadableError):
             raise content
         return content

@@ -160,14 +160,14 @@ def no_server(fleet: Fleet, _: Sees) -> None:
 
 ROWS = {
     "`the store lacks NODE`": lacks_a_server,
-    "`this server joins the cluster anew`": old_disk,
+    "`this server joins the cluster again as a new member`": old_disk,
     "`NODE is unhealthy`": damaged_history,
     "`this server shares no key with …`": missed_rotation,
     "`stays on etcd VERSION`": unfit_etcd,
     "`NODE was removed from the cluster`": removed,
     "`… is a copy of its data directory`": twin,
     "`two stores can't be merged`": second_store,
-    "`the store has no majority without …`": no_majority,
+    "`the store has no quorum without …`": no_majority,
     "`… can't elect a leader for the store`": deadlock,
     "no server is left": no_server,
 }
