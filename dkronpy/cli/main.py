@@ -6,7 +6,7 @@ import sys
 from argparse import Namespace
 from collections.abc import Sequence
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.output import StdoutError, sanitize
 from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.cli.commands import build_parser, find_positional_words
@@ -18,8 +18,9 @@ _SEE_TROUBLESHOOTING = "See docs/guides/troubleshoot-cluster.md."
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command, and return its exit code (see `ExitCode`)."""
     prepare_streams()
+    argv = sys.argv[1:] if argv is None else argv
     try:
-        arguments = _parse_command_line(sys.argv[1:] if argv is None else argv)
+        arguments = _parse_command_line(argv)
         with CommandContext(arguments) as context:
             try:
                 code: int = arguments.run(context, arguments) or ExitCode.OK
@@ -27,7 +28,7 @@ def main(argv: Sequence[str] | None = None) -> int:
                 context.warn_if_stale()
             except (CommandError, ClientError) as error:
                 context.output.flush()
-                code = _report_error(error)
+                code = _report_error(error, argv)
             except UnicodeEncodeError as error:
                 code = _print_error(_explain_encoding_error(error), (), ExitCode.FAILED)
             except ValueError as error:
@@ -59,10 +60,12 @@ def _parse_command_line(argv: Sequence[str]) -> Namespace:
     return parser.parse_args(argv)
 
 
-def _report_error(error: CommandError | ClientError) -> ExitCode:
+def _report_error(error: CommandError | ClientError, argv: Sequence[str]) -> ExitCode:
     """Print an error, with a line for each invalid field. Returns its exit code."""
     hints: list[str] = getattr(error, "__notes__", [])
     match error:
+        case UsageError() if "docs/" not in str(error):
+            return _print_error(str(error), [*error.notes, *_refer_to_manual(argv)], error.exit_code)
         case CommandError():
             return _print_error(str(error), error.notes, error.exit_code)
         case Refused():
@@ -72,6 +75,8 @@ def _report_error(error: CommandError | ClientError) -> ExitCode:
                 for field in error.errors
                 if field.message not in message  # a single error usually is the whole message
             ]
+            if error.status == 400:
+                notes += _refer_to_manual(argv)
             if error.status in (401, 403):
                 notes.append("Set DKRON_API_TOKEN to a valid token whose roles allow this. See docs/guides/teams.md.")
             if isinstance(error, Unavailable):
@@ -83,6 +88,15 @@ def _report_error(error: CommandError | ClientError) -> ExitCode:
         case _:
             note = "Is the server running? Set its address with --api or DKRON_API_URL."
             return _print_error(str(error), [note, *hints, _SEE_TROUBLESHOOTING], ExitCode.UNREACHABLE)
+
+
+def _refer_to_manual(argv: Sequence[str]) -> list[str]:
+    """Return a note that names the page about the command or its group, if there is such a page."""
+    from dkronpy.cli.base.hints import find_page
+
+    words = find_positional_words(argv)
+    page = find_page(" ".join(words[:2])) or find_page(" ".join(words[:1]))
+    return [f"See docs/{page}."] if page else []
 
 
 def _explain_encoding_error(error: UnicodeEncodeError) -> str:

@@ -35,8 +35,6 @@ _ADVICE: Final = {
 }
 """Advice by the words after `dkron`. That for an existing command is given for words that it doesn't know."""
 COMMANDS_BY_PAGE: Final = {
-    "start/first-job": "job",
-    "guides/run-a-script": "job create|job edit",
     "guides/schedule": "schedule|calendar|job next",
     "guides/retries-and-overlap": "group",
     "guides/chains": "job graph",
@@ -65,6 +63,7 @@ COMMANDS_BY_PAGE: Final = {
     "guides/from-dkron": "import dkron",
     "guides/from-dsari": "import dsari|config",
     "guides/from-nrpe": "import nrpe",
+    "reference/job-fields": "job|job create|job edit",
     "reference/imports": "import",
     "reference/dkron-compatibility": "import acl",
     "reference/schedules": "schedule preview|calendar set",

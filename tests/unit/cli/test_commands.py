@@ -171,6 +171,14 @@ def test_documentation_has_every_command() -> None:
     assert named == {*paths(build_parser())}
 
 
+@pytest.mark.parametrize(
+    ("status", "page"), [(400, "guides/triggers"), (403, "guides/teams"), (503, "guides/troubleshoot-cluster")]
+)
+def test_a_refused_request_names_the_page_that_helps(dkron: Dkron, server: FakeServer, status: int, page: str) -> None:
+    server.on("POST", "/v1/jobs/a/run", problem(status, "no"))
+    assert dkron("job", "run", "a").err.endswith(f"See docs/{page}.md.\n")
+
+
 @pytest.mark.parametrize("page", COMMANDS_BY_PAGE)
 def test_the_help_names_a_page_that_exists(dkron: Dkron, page: str) -> None:
     assert (DOCS / f"{page}.md").is_file()

@@ -44,9 +44,7 @@ def check_files(context: CommandContext, names: Sequence[str], *, strict: bool) 
     problems += [locate_problem(*error, jobs) for error in job_errors]
     warnings += [locate_problem(*warning, jobs) for warning in job_warnings]
     if problems or (strict and warnings):
-        raise UsageError(
-            "the files have errors (see docs/reference/job-fields.md)", problems + warnings if strict else problems
-        )
+        raise UsageError("the files have errors", problems + warnings if strict else problems)
     for warning in warnings:
         context.warn(f"warning: {warning}")
     count = len(jobs) + len(plans)
