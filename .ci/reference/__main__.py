@@ -13,7 +13,9 @@ import sys
 from importlib import import_module
 from pathlib import Path
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+from markup import ROOT
+
+DOCS = ROOT / "docs"
 GENERATED = re.compile(r"^<!-- generated: (.+?) -->\n.*?^<!-- end -->$", re.DOTALL | re.MULTILINE)
 
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
-from markup import table
+from markup import link_to, table
 
 from dkronpy.core.model.faults import HealthCheck, NodeCheck
 from tests.support.agents.host import health_checks
@@ -14,11 +12,6 @@ def render() -> str:
     checks = sorted(health_checks().values(), key=lambda check: check.name)
     rows = [(_names(check), f"{check.description} See {link_to(check.page)}.") for check in checks]
     return table(("Alarm", "Meaning"), rows)
-
-
-def link_to(page: str) -> str:
-    """Return a link from a reference page to a page such as `docs/guides/tls.md`."""
-    return f"[{Path(page).stem}](../{page.removeprefix('docs/')})"
 
 
 def _names(check: HealthCheck) -> str:

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import Any
 
 import yaml
-from alarms import link_to
-from markup import table
+from markup import ROOT, link_to, table
 
-FOLDER = Path(__file__).resolve().parents[2] / "deploy" / "prometheus"
+FOLDER = ROOT / "deploy" / "prometheus"
 VALUE_NAMES = {"humanizeDuration": "DURATION", "humanizePercentage": "PERCENTAGE", "value": "N"}
 
 

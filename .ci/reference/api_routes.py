@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import yaml
-from markup import escape, table
+from markup import ROOT, escape, table
 
-OPENAPI = Path(__file__).resolve().parents[2] / "openapi.yaml"
+OPENAPI = ROOT / "openapi.yaml"
 
 
 def render(part: str = "routes") -> str:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
+from markup import ROOT
 
-VALUES = Path(__file__).resolve().parents[2] / "deploy/helm/values.yaml"
+VALUES = ROOT / "deploy/helm/values.yaml"
 
 
 def render() -> str:

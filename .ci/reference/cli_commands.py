@@ -6,7 +6,7 @@ import argparse
 import re
 from collections.abc import Iterator, Sequence
 
-from markup import escape, table
+from markup import escape, link_pages, table
 
 from dkronpy.cli.base.hints import find_page
 from dkronpy.cli.base.parser import CommandParser, global_options
@@ -93,4 +93,4 @@ def _inline(text: str) -> str:
     """Format options, variables and URLs as code, and turn the paths of pages into links."""
     code = r"`[^`]*`|((?<![\w-])--[a-z][\w-]*|\$[A-Z_]+|\w+://[^\s,;)]*|#!)"
     text = re.sub(code, lambda match: f"`{match[1]}`" if match[1] else match[0], text)
-    return re.sub(r"docs/([\w/-]+)\.md", r"[\1](../\1.md)", text)
+    return link_pages(text)

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import tomllib
-from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from markup import ROOT, link_to
 
 
 def render() -> str:
@@ -20,7 +19,6 @@ def render() -> str:
 def _format_entry(entry: str | dict[str, list[str]]) -> str:
     """Return the link to a page, or a group's name with the links to its pages."""
     if isinstance(entry, str):
-        title = (ROOT / "docs" / entry).read_text().partition("\n")[0].removeprefix("# ")
-        return f"[{title}]({entry})"
+        return link_to(f"docs/{entry}", path_to_docs="")
     ((group, pages),) = entry.items()
     return f"**{group}:**\n  " + " ·\n  ".join(map(_format_entry, pages))

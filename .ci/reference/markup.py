@@ -4,6 +4,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def link_to(page: str, path_to_docs: str = "../") -> str:
+    """Return a link to a page such as `docs/guides/tls.md`, with the page's title as its text."""
+    title = (ROOT / page).read_text().partition("\n")[0].removeprefix("# ")
+    return f"[{title}]({path_to_docs}{page.removeprefix('docs/')})"
+
+
+def link_pages(text: str) -> str:
+    """Turn the paths of pages in a help text into links."""
+    return re.sub(r"docs/[\w/-]+\.md", lambda match: link_to(match[0]), text)
 
 
 def escape(text: str) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from itertools import groupby
 
-from markup import table
+from markup import link_pages, table
 
 from dkronpy.cluster.config.keys import BACKEND_ALIASES, IGNORED_SETTINGS, SettingGroup, SettingKey
 from dkronpy.cluster.config.loading import CONFIG_FILE_KEY
@@ -42,5 +42,5 @@ def _describe(key: SettingKey) -> str:
 
 
 def _sentence(help_text: str) -> str:
-    text = re.sub(r"docs/(\w+/([\w-]+)\.md)", r"[\2](../\1)", _CODE.sub(r"`\1`", help_text))
+    text = link_pages(_CODE.sub(r"`\1`", help_text))
     return f"{text}." if text.startswith("dkronpy") else f"{text[0].upper()}{text[1:]}."

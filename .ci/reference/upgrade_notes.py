@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
-CHANGELOG = Path(__file__).resolve().parents[2] / "CHANGELOG.md"
+from markup import ROOT
+
+CHANGELOG = ROOT / "CHANGELOG.md"
 ACTIONS = re.compile(r"^(## [^\n]+)\n+### Before you upgrade\n(.*?)(?=^##|\Z)", re.DOTALL | re.MULTILINE)
 
 
