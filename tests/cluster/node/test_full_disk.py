@@ -137,7 +137,8 @@ def test_people_are_told_although_nothing_can_be_stored(small_disk: Path, make_a
         until(lambda: agent.get("/v1/jobs/each")["success_count"], 60, "the job runs")
 
         def subjects() -> list[str]:
-            return [str(mail.message["Subject"]) for mail in server.mails]
+            """Alarms that end at the same time share a mail, whose subject lists them."""
+            return [part for mail in server.mails for part in str(mail.message["Subject"]).split("; ")]
 
         disk = Disk(small_disk, agent)
         assert disk.fill().status == 507
