@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from markup import table
+from markup import code_list, table
 from response_schemas import field_docstrings
 
 from dkronpy.features.alerts.model.channel import Channel
@@ -27,6 +27,6 @@ def render(part: str) -> str:
 
 def _describe(field: ChannelInput) -> str:
     label = f"{field.label} (secret)" if field.secret else field.label
-    details = field.help or ", ".join(f"`{choice}`" for choice in field.choices)
+    details = field.help or code_list(field.choices)
     text = f"{label}: {details}." if details else f"{label}."
     return f"{text} Default: {field.default}." if field.default else text

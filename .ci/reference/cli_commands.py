@@ -6,7 +6,7 @@ import argparse
 import re
 from collections.abc import Iterator, Sequence
 
-from markup import escape, link_pages, table
+from markup import code_list, escape, link_pages, table
 
 from dkronpy.cli.base.hints import find_page
 from dkronpy.cli.base.parser import CommandParser, global_options
@@ -85,7 +85,7 @@ def _meaning(action: argparse.Action) -> str:
     choices = [str(choice) for choice in action.choices or ()]
     if all(choice in text for choice in choices):
         return _inline(text)
-    listing = "one of " + ", ".join(f"`{choice}`" for choice in choices)
+    listing = "one of " + code_list(choices)
     return _inline(f"{text}; {listing}" if text else listing)
 
 

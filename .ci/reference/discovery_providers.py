@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterable
 from importlib import import_module
+
+from markup import code_list
 
 from dkronpy.cluster.discovery.providers import PROVIDERS, ProviderOptions
 
@@ -18,17 +19,13 @@ def _section(name: str, options: ProviderOptions) -> str:
     if not description:
         raise ValueError(f"the function `find` of the provider {name} needs a docstring")
     facts = {
-        "Required options": _as_code(options.required),
-        "Options": _as_code(options.optional),
-        "Defaults": _as_code(f"{option}={value}" for option, value in options.defaults.items()),
+        "Required options": code_list(options.required),
+        "Options": code_list(options.optional),
+        "Defaults": code_list(f"{option}={value}" for option, value in options.defaults.items()),
     }
     for option, (default, *others) in options.choices.items():
-        facts[f"`{option}`"] = f"`{default}` (default), {_as_code(others)}"
+        facts[f"`{option}`"] = f"`{default}` (default), {code_list(others)}"
     if options.extra:
         facts["[Extra to install](../start/install.md)"] = f"`{options.extra}`"
     items = "\n".join(f"- {label}: {text}" for label, text in facts.items() if text)
     return f"### {name}\n\n{description}\n\n{items}"
-
-
-def _as_code(names: Iterable[str]) -> str:
-    return ", ".join(f"`{name}`" for name in names)

@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Any, get_args, get_origin
 
 import file_schema
-from markup import escape, table
+from markup import code_list, escape, meanings_table
 from msgspec.structs import FieldInfo
 from response_schemas import field_docstrings
 
@@ -48,9 +48,9 @@ def render(part: str, heading: str = "") -> str:
     if part == "choices":
         return _choices_table(heading, CHOICES[heading])
     if part == "file":
-        return table(["Field", "Meaning"], [(f"`{name}`", text) for name, text in file_schema.FILE_FIELDS.items()])
+        return meanings_table("Field", file_schema.FILE_FIELDS)
     if part == "calendar":
-        return table(["Field", "Meaning"], [(f"`{f.name}`", _describe(Calendar, f)) for f in writable_fields(Calendar)])
+        return meanings_table("Field", {field.name: _describe(Calendar, field) for field in writable_fields(Calendar)})
     fields = {field.name: field for field in writable_fields(Job)}
     sections = {title: [fields.pop(name) for name in names.split()] for title, names in SECTIONS.items()}
     blocks: list[str] = []
@@ -66,7 +66,7 @@ def _field_section(field: FieldInfo) -> Iterator[str]:
     yield escape(_describe(Job, field))
     nested = list(_nested_fields(field))
     if nested:
-        yield table(["Field", "Meaning"], [(f"`{path}`", _describe(record, each)) for path, record, each in nested])
+        yield meanings_table("Field", {path: _describe(record, each) for path, record, each in nested})
     for path, _, each in [(field.name, Job, field), *nested]:
         if (choices := _find_class(each, StrEnum)) and _is_described(choices):
             yield _choices_table(f"Value of `{path}`", choices)
@@ -90,7 +90,7 @@ def _describe(record: Any, field: FieldInfo) -> str:
     }
     choices = _find_class(field, StrEnum)
     if choices and not _is_described(choices):
-        facts.append("One of " + ", ".join(f"`{choice}`" for choice in choices))
+        facts.append("One of " + code_list(choices))
     elif "le" in limits:
         facts[0] += f" from {limits['ge']:,} to {limits['le']:,}"
     elif facts in (["List"], ["Map"]) and not choices:
@@ -119,4 +119,4 @@ def _is_described(choices: type[StrEnum]) -> bool:
 
 def _choices_table(heading: str, choices: type[StrEnum]) -> str:
     texts = field_docstrings(choices)
-    return table([heading, "Meaning"], [(f"`{choice}`", texts[choice.name]) for choice in choices])
+    return meanings_table(heading, {choice.value: texts[choice.name] for choice in choices})

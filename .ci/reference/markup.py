@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -30,6 +30,15 @@ def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Return a table. A cell may have several lines, code in backticks, and links."""
     lines = [_row(headings), "|---" * len(headings) + "|", *map(_row, rows)]
     return "\n".join(lines) + "\n"
+
+
+def meanings_table(heading: str, texts: Mapping[str, str]) -> str:
+    """Return a table of names and what they mean."""
+    return table((heading, "Meaning"), [(f"`{name}`", text) for name, text in texts.items()])
+
+
+def code_list(names: Iterable[str]) -> str:
+    return ", ".join(f"`{name}`" for name in names)
 
 
 def _row(cells: Sequence[str]) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 
-from markup import table
+from markup import code_list, table
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.support.agents.metrics import leading, served
@@ -27,7 +27,7 @@ def render(part: str) -> str:
         if not name.startswith("dkron_") or name.endswith("_created"):
             continue
         labels = {label for sample in family.samples for label in sample.labels}
-        listed = ", ".join(f"`{label}`" for label in sorted(labels - {"job_name", "le", "quantile"}))
+        listed = code_list(sorted(labels - {"job_name", "le", "quantile"}))
         kind = f"{family.type} by {listed}" if listed else family.type
         source = "server" if f"# TYPE {name} " in as_follower else "cluster"
         rows["jobs" if "job_name" in labels else source].append((f"`{name}` ({kind})", family.documentation))

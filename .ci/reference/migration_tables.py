@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from enum import StrEnum
 
-from markup import table
+from markup import meanings_table, table
 from response_schemas import field_docstrings
 
 from dkronpy.features.dsari.config import JOB_KEYS, TOP_LEVEL_KEYS
@@ -29,14 +28,10 @@ def render(part: str) -> str:
         return _acl_table()
     if part == "dsari":
         top_level = {key: COMMAND.sub(r"`\g<0>`", text) for key, text in TOP_LEVEL_KEYS.items()}
-        return _meanings("Top-level key", top_level) + "\n" + _meanings("Job key", JOB_KEYS)
+        return meanings_table("Top-level key", top_level) + "\n" + meanings_table("Job key", JOB_KEYS)
     heading, enumeration = ENUMERATIONS[part]
     texts = field_docstrings(enumeration)
-    return _meanings(heading, {member.value: texts[member.name] for member in enumeration})
-
-
-def _meanings(heading: str, texts: Mapping[str, str]) -> str:
-    return table((heading, "Meaning"), [(f"`{name}`", text) for name, text in texts.items()])
+    return meanings_table(heading, {member.value: texts[member.name] for member in enumeration})
 
 
 def _acl_table() -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from itertools import groupby
 
-from markup import link_pages, table
+from markup import code_list, link_pages, table
 
 from dkronpy.cluster.config.keys import BACKEND_ALIASES, IGNORED_SETTINGS, SettingGroup, SettingKey
 from dkronpy.cluster.config.loading import CONFIG_FILE_KEY
@@ -19,7 +19,7 @@ _CODE = re.compile(rf"(?<![\w-])({_HYPHENATED_NAMES}|none(?= means| allows|, the
 def render(part: str) -> str:
     if part == "ignored":
         groups = groupby(IGNORED_SETTINGS, IGNORED_SETTINGS.__getitem__)
-        rows = [(", ".join(f"`{name}`" for name in names), _sentence(reason)) for reason, names in groups]
+        rows = [(code_list(names), _sentence(reason)) for reason, names in groups]
         return table(["Ignored settings", "Reason"], rows)
     if part == "renamed":
         renamed = {key.info.legacy_name: key.name for key in SETTING_KEYS.values() if key.info.legacy_name}
