@@ -136,7 +136,9 @@ def test_acknowledged_edits_are_kept(cluster: Cluster, seed: int) -> None:
         cluster.any().call("DELETE", f"/v1/jobs/{name}")
 
 
-def edit_and_judge(cluster: Cluster, leaders: Leaders, seed: int, noted: int) -> Collection[str]:
+def edit_and_judge(
+    cluster: Cluster, faults: Callable[[Leaders, threading.Event], None], seed: int, noted: int
+) -> Collection[str]:
     """Create, enable and disable jobs through all servers until leaders and jobs have changed often enough. Then
     compare the runs with the expected ones. The leader sees a change at most `noted` ns after it was answered. Return
     the jobs' names."""
@@ -151,7 +153,8 @@ def edit_and_judge(cluster: Cluster, leaders: Leaders, seed: int, noted: int) ->
         at, answered, enabled = parse_rfc3339(answer["updated_at"]), time.time_ns(), not body["disabled"]
         changes.setdefault(name, []).append((min(asked, at) if doubtful else at, answered, enabled))
 
-    with measured() as machine:
+    # The faults end before the history is read, because they could kill the server that is being asked.
+    with meanwhile(faults) as leaders, measured() as machine:
 
         def work(writer: int) -> int:
             rng = random.Random(f"{seed} {writer}")
@@ -199,8 +202,7 @@ def edit_and_judge(cluster: Cluster, leaders: Leaders, seed: int, noted: int) ->
 @pytest.mark.parametrize("seed", REPEATS)
 @pytest.mark.full
 def test_edited_jobs_fire_by_their_current_definition(cluster: Cluster, seed: int) -> None:
-    with meanwhile(killing(cluster, 4)) as leaders:
-        names = edit_and_judge(cluster, leaders, seed, NOTED)
+    names = edit_and_judge(cluster, killing(cluster, 4), seed, NOTED)
     for name in names:
         cluster.any().call("DELETE", f"/v1/jobs/{name}")
 
@@ -229,8 +231,7 @@ def test_no_run_is_lost_or_doubled_if_the_leader_sees_edits_late(
             cluster.start()
             leaders.changes += 1
 
-    with meanwhile(hold_back) as leaders:
-        edit_and_judge(cluster, leaders, seed, int(longest * SECOND) + NOTED)
+    edit_and_judge(cluster, hold_back, seed, int(longest * SECOND) + NOTED)
 
 
 @pytest.mark.full
