@@ -143,6 +143,7 @@ class ChainProgress:
         self._now = now
         self._counts: dict[tuple[str, int], bool] = {}
         """All runs of the chain, and whether each still counts."""
+        self._active: set[tuple[str, int]] = set()
         self.steps: dict[str, ChainStep] = {}
         self.is_truncated = False
         """Whether a limit kept the reader from looking at all steps and runs."""
@@ -154,9 +155,11 @@ class ChainProgress:
 
     def add_step(self, job: Job, candidates: Iterable[StepRun], met: Sequence[ParentRun] = ()) -> None:
         """Add a job with those of the `candidates` that belong to this chain. `met` is that of the job's state."""
-        own = sorted(filter(self.includes, candidates), key=lambda run: -run.group)
+        own = [run for run in candidates if self.includes(run) and not self._is_ahead_of_parent(run)]
+        own.sort(key=lambda run: -run.group)
         runs = self._pick_current(own)
         self._counts |= {run.key: run in runs for run in own}
+        self._active |= {run.key for run in own if run.state in _ACTIVE}
         dependency = job.dependency
         # The job may have had other parents when it ran.
         by_name = {parent.job: Parent(parent.job) for run in own for parent in run.origin.parents}
@@ -174,6 +177,11 @@ class ChainProgress:
                 state, causes = (StepState.WAITING, ()) if is_due else self._explain_absence(job, dependency, met)
         earlier = tuple(run for run in own if not self._counts[run.key])
         self.steps[job.name] = ChainStep(job.name, parents, state, tuple(sorted({*causes})), runs, earlier, is_due)
+
+    def _is_ahead_of_parent(self, run: StepRun) -> bool:
+        """Return whether a parent's run had not ended when it was read. The steps are read one after another, and a
+        chain must not show a step as having run before its parent."""
+        return any(parent.key in self._active for parent in run.origin.parents)
 
     def _pick_current(self, newest_first: Sequence[StepRun]) -> tuple[StepRun, ...]:
         """Return the runs that count. A rerun has the parents of the run that it repeats, and replaces that run unless

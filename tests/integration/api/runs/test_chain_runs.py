@@ -95,6 +95,21 @@ async def test_a_chain_does_not_end_between_two_steps(chains: Chains, node: ApiN
     assert await chains.states(first) == "success: a=success b=success"
 
 
+async def test_no_step_has_run_before_its_parent_has_ended(chains: Chains, node: ApiNode) -> None:
+    await chains.define(a=None, b="a", c="b")
+    first = chains.make("a")
+    second = chains.make("b", first)
+    trigger_key = node.keys.trigger("a", first.group)
+    await node.write(Put(trigger_key, encode(TriggerRecord(first.group, Trigger.MANUAL))))
+    await node.history.write([first, second, chains.make("c", second)], [])  # It is read later than the mirror.
+    assert await chains.states(first) == "running: a=waiting b=waiting c=waiting"
+    await node.write(Delete(trigger_key))
+    await node.fly(replace(first, state=ExecutionState.RUNNING))
+    assert await chains.states(first) == "running: a=running b=waiting c=waiting"
+    await node.write(Delete(node.keys.run("a", first.group)))
+    assert await chains.states(first) == "success: a=success b=success c=success"
+
+
 async def test_a_server_whose_history_is_behind_does_not_guess(chains: Chains, monkeypatch: pytest.MonkeyPatch) -> None:
     async def lag() -> None:
         raise HistoryError("behind")
