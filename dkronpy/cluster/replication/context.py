@@ -131,6 +131,7 @@ class ReplicationContext:
             differs=self.differing_peers,
             trusts_removed_key=self.etcd.trusts_removed_key,
             replaceable=self._is_replaceable(),
+            loading=membership.stage is StoreStage.ALONE and not self.mirror.loaded.is_set(),
         )
 
     def _progress(self) -> DataProgress | None:

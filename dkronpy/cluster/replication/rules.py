@@ -90,6 +90,9 @@ class PeerStatus(msgspec.Struct, frozen=True):
     """Whether the server's etcd still accepts members that only have a removed encryption key."""
     replaceable: bool = False
     """Whether everything in the store came from a job directory, which would define it again."""
+    loading: bool = False
+    """Whether this is a single server that is still reading its store. It reports `used` only as a precaution, so no
+    other server discards its store or shuts down because of that."""
 
     @property
     def has_quorum(self) -> bool:
@@ -176,7 +179,7 @@ def why_discard_store(me: PeerStatus, others: Sequence[PeerStatus]) -> str | Non
         if me.replaceable:
             return f"the cluster of {join_names(members)} has a place in its name"
     foreign = next(iter(find_outranking_servers(me, others)), None)
-    if foreign is not None and foreign.stage is not StoreStage.OUTSIDE and not me.used:
+    if foreign is not None and foreign.stage is not StoreStage.OUTSIDE and not (me.used or foreign.loading):
         return f"{foreign.name} has a store too, and this server's is unused"
     return None
 
@@ -187,7 +190,7 @@ def why_shut_down(me: PeerStatus, others: Sequence[PeerStatus]) -> str | None:
     stronger = find_outranking_servers(me, others)
     join_targets = [member for member in find_servers_expecting(me, others) if member in stronger]
     if me.joins:
-        join_targets += stronger
+        join_targets += [server for server in stronger if not server.loading]
     return describe_store_conflict(join_targets[0], me) if join_targets else None
 
 
@@ -202,6 +205,8 @@ def why_not_lead(me: PeerStatus, others: Sequence[PeerStatus], refusals: str = "
         )
         return f"the cluster was recovered without this server, so it does not lead: {fix}"
     for foreign in find_outranking_servers(me, others):
+        if foreign.loading:
+            return f"this server does not lead until {foreign.name} has read its store, which may have the same jobs"
         if foreign.is_writable and foreign.stage is not StoreStage.OUTSIDE:
             return f"this server does not lead: {describe_store_conflict(foreign, me)}"
     return None
@@ -209,7 +214,7 @@ def why_not_lead(me: PeerStatus, others: Sequence[PeerStatus], refusals: str = "
 
 def describe_foreign_store(me: PeerStatus, others: Sequence[PeerStatus]) -> str:
     """Return a warning if a foreign server's store is in use, or else an empty string."""
-    foreign = next((foreign for foreign in find_foreign_servers(me, others) if foreign.used), None)
+    foreign = next((other for other in find_foreign_servers(me, others) if other.used and not other.loading), None)
     if foreign is None or me.stage is StoreStage.NEW:
         return ""
     return describe_store_conflict(foreign, me, is_outranked=foreign in find_outranking_servers(me, others))

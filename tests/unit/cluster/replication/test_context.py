@@ -66,6 +66,14 @@ def test_strangers_mean_nothing_to_a_working_store_or_a_new_server(context, reje
     assert context.view().refusal_reasons == {}
 
 
+def test_a_single_server_says_that_it_does_not_know_its_records_yet(context):
+    assert not context.me.loading  # A member without a quorum may never load them.
+    context.membership = Membership(StoreStage.ALONE, "c")
+    assert (context.me.used, context.me.loading) == (True, True)
+    context.mirror.loaded.set()
+    assert (context.me.used, context.me.loading) == (False, False)
+
+
 def test_a_store_is_replaceable_while_all_its_jobs_come_from_a_directory(context):
     context.mirror.loaded.set()
     changes = [

@@ -66,6 +66,16 @@ def test_of_two_stores_exactly_one_stays_and_none_in_use_is_given_up():
         assert [server.used for server in leaving] == ([] if first[0] and second[0] else [False])
 
 
+@pytest.mark.parametrize("me", [alone("s1", used=False), alone("s1", joins=True, started=2)])
+def test_nobody_gives_up_for_a_server_that_is_still_reading_its_store(me):
+    loading = [alone("s2", joins=True, loading=True)]
+    assert (rules.why_discard_store(me, loading), rules.why_shut_down(me, loading)) == (None, None)
+    assert rules.describe_foreign_store(me, loading) == ""
+    assert "until s2 has read its store" in rules.why_not_lead(me, loading)
+    in_use = [alone("s2", joins=True)]
+    assert rules.why_discard_store(me, in_use) or rules.why_shut_down(me, in_use)
+
+
 def test_the_server_that_was_there_first_stays():
     first, second = alone("z", joins=True, started=1), alone("a", joins=True, started=2)
     assert rules.find_outranking_servers(second, [first]) == [first]
