@@ -28,6 +28,8 @@ from typing import IO, Any, TypeAlias
 from setproctitle import setproctitle
 
 from dkronpy.cluster.node import runner_client
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.fields import build_validator
 from dkronpy.executors import found
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.shell import strip_own_settings
@@ -164,6 +166,7 @@ def _serve(descriptor: int, library: str) -> None:
                 importlib.import_module(module.name)
     for name in found._BUILT_IN_CLASSES:
         found.find(name)
+    build_validator(Job)
     runner_client._start_runner = start_runner
     gc.freeze()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)

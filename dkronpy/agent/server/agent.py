@@ -30,10 +30,12 @@ from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.cluster.rpc.dialer import Dialer, open_session
 from dkronpy.core.model import cluster_zone
 from dkronpy.core.model.faults import StartError
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes import store_id
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.member import Member, Peer
 from dkronpy.core.schedule import ScheduleError, local_zone
+from dkronpy.core.values.fields import build_validator
 from dkronpy.storage.catalog.mirror import ForeignValueError
 from dkronpy.util.garbage import freeze_and_enable_gc
 from dkronpy.util.tasks import start_critical_task
@@ -155,6 +157,7 @@ class ServerAgent(AgentWithMetrics):
         if not await self._wait_for_store(server, services, group):
             self._systemd.notify_stopping()
             return
+        build_validator(Job)  # This blocks the loop. On a busy machine, a leader would be voted out over its first job.
         freeze_and_enable_gc()
         leading = start_critical_task(group, server.candidacy.run(), "leading", may_end=self._stop.is_set)
         api = server.build_api(services)

@@ -151,11 +151,11 @@ _S = TypeVar("_S", bound=Document)
 def parse_document(model: type[_S], data: object) -> _S:
     """Read a record from a decoded JSON object. Raises SpecError with every problem."""
     try:
-        return _build_validator(model)(data)
+        return build_validator(model)(data)
     except ValidationError as error:
         raise SpecError(field_errors(error)) from None
 
 
 @functools.cache
-def _build_validator(model: type[_S]) -> Callable[[object], _S]:
+def build_validator(model: type[_S]) -> Callable[[object], _S]:
     return TypeAdapter(model).validator.validate_python

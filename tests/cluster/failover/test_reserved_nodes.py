@@ -49,7 +49,7 @@ def test_each_team_gets_its_own_node(make_cluster: Callable[..., Cluster]) -> No
     for agent in cluster.agents:
         agent.options.append(f"--config={settings[agent.name]}")
     cluster.start()
-    leader, follower = cluster.wait_for_leader(), cluster.follower()
+    leader, follower = cluster.leader_and_follower()
     executors = {"a1": ["shell"], "a2": None, "s1": [], "s2": []}
     users = {"a1": [*MANY, OWN], "a2": ["team-b"], "s1": None, "s2": None}
     request = {"method": "GET", "url": f"http://{follower.http_addr}/v1/leader"}

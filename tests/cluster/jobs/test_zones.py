@@ -32,7 +32,7 @@ def test_jobs_keep_their_times_until_somebody_changes_the_zone(pair: Cluster) ->
     for server in pair.servers:
         server.environment = {"TZ": zones[server.name]}
     pair.start()
-    first, second = pair.wait_for_leader(), pair.follower()
+    first, second = pair.leader_and_follower()
     first.call("POST", "/v1/jobs", {**JOB, "name": "noon", "schedule": "0 12 1 1 *"})
     for server in pair.servers:
         warning = f"{second.name} has the zone {zones[second.name]}"

@@ -304,10 +304,15 @@ class Cluster:
     def wait_for_leader(self, within: float = 60) -> ClusterNode:
         return until(self.leader, within, "a server leads")
 
+    def leader_and_follower(self) -> tuple[ClusterNode, ClusterNode]:
+        """Return the leader and another running server. Two separate calls could return the same server, because a busy
+        machine can cause an election at any time."""
+        leader = self.wait_for_leader()
+        return leader, next(server for server in self.servers if server.alive and server is not leader)
+
     def follower(self) -> ClusterNode:
         """Return a running server that does not lead."""
-        leader = self.wait_for_leader()
-        return next(server for server in self.servers if server.alive and server is not leader)
+        return self.leader_and_follower()[1]
 
     def any(self) -> ClusterNode:
         return next(server for server in self.servers if server.alive)

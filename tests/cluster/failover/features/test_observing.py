@@ -33,7 +33,7 @@ def test_old_schedulers_are_watched_by_each_leader(make_cluster: Callable[..., C
     job = old.job("tick", "true", schedule="* * * * * *", tags={"server": "true:1"})
     shadow = {key: job[key] for key in ("schedule", "executor", "executor_config", "tags")} | {"shadow": True}
     counterpart = {"scheduler": "dkron", "name": "tick", "place": f"http://{HOST}:{old.port}"}
-    leader, follower = cluster.wait_for_leader(), cluster.follower()
+    leader, follower = cluster.leader_and_follower()
     with Client(f"http://{HOST}:{follower.port}") as client:
         for name, nodes in (("tick", []), ("limited", ["a1"]), ("away", ["a2"])):
             follower.call("POST", "/v1/jobs", shadow | {"name": name})

@@ -60,7 +60,7 @@ class Scene:
 
     def switch(self, command: str, begun: Callable[[], object]) -> None:
         """Switch all jobs. Kill the leader when that has `begun`, and let fires come due while nobody leads."""
-        leader, follower = self.cluster.wait_for_leader(), self.cluster.follower()
+        leader, follower = self.cluster.leader_and_follower()
         with ThreadPoolExecutor() as pool:
             done = pool.submit(follower.dkron, command, *NAMES, f"--timeout={PATIENCE}")
             until(lambda: begun() or done.done(), PATIENCE, "the switch has begun")

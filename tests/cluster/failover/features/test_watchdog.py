@@ -116,7 +116,7 @@ def test_people_are_told_that_a_node_is_gone(watched: Cluster, mails: MailServer
 
 
 def test_a_server_that_is_cut_off_from_the_store_blames_only_itself(watched: Cluster, mails: MailServer) -> None:
-    leader, server = watched.wait_for_leader(), watched.follower()
+    leader, server = watched.leader_and_follower()
     deaf = stuck(server).with_suffix(".deaf")
     deaf.touch()
     until(lambda: f"server/{server.name}" in alarms(leader), 90, "the leader knows")

@@ -55,7 +55,7 @@ def test_a_running_cluster_switches_to_tls(make_cluster: Callable[..., Cluster],
     certificates = f"rpc-cert-file: {files}/server.pem\nrpc-key-file: {files}/server.key\nrpc-ca-file: {files}/ca.pem\n"
     for change in ("rpc-tls-optional: true\n", ""):
         settings.write_text(f"encrypt: {KEY}\n{certificates}{change}")
-        for node in [*cluster.agents, cluster.follower(), cluster.wait_for_leader()]:
+        for node in [*cluster.agents, *reversed(cluster.leader_and_follower())]:
             restart(cluster, node)
             both_run()
     verdict = cluster.judge(since, int(time.time()), jobs=2)

@@ -17,7 +17,7 @@ def test_runs_continue_under_the_new_name(make_cluster: Callable[..., Cluster]) 
     cluster = make_cluster(store=None)
     cluster.start()
     cluster.add_jobs(1)
-    leader, server = cluster.wait_for_leader(), cluster.follower()
+    leader, server = cluster.leader_and_follower()
     config = {"shell": "true", "command": "echo before; sleep 600"}
     long = {"schedule": "@manually", "executor": "shell", "executor_config": config, "tags": {"node": server.name}}
     server.call("PUT", "/v1/jobs/long", long)
