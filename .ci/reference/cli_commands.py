@@ -37,7 +37,7 @@ def _describe(command: CommandParser, heading: str) -> Iterator[str]:
     listed = [action for action in own if settings._option_string_actions.keys().isdisjoint(action.option_strings)]
     page = find_page(command.prog)
     yield f"{heading} {command.prog}"
-    yield _inline(f"{command.summary[0].upper()}{command.summary[1:]}." + (f" See docs/{page}." if page else ""))
+    yield _inline(f"{command.summary[0].upper()}{command.summary[1:]}." + (f" See {page}." if page else ""))
     if not command.subcommands:
         words = [_syntax(action) for action in listed if action.required or not action.option_strings]
         if any(action.option_strings and not action.required for action in own):

@@ -28,7 +28,7 @@ def main(argv: Sequence[str] | None = None) -> int:
                 context.warn_if_stale()
             except (CommandError, ClientError) as error:
                 context.output.flush()
-                code = _report_error(error, argv)
+                code = _report_error(error, arguments.parser.prog)
             except UnicodeEncodeError as error:
                 code = _print_error(_explain_encoding_error(error), (), ExitCode.FAILED)
             except ValueError as error:
@@ -60,12 +60,12 @@ def _parse_command_line(argv: Sequence[str]) -> Namespace:
     return parser.parse_args(argv)
 
 
-def _report_error(error: CommandError | ClientError, argv: Sequence[str]) -> ExitCode:
+def _report_error(error: CommandError | ClientError, command: str) -> ExitCode:
     """Print an error, with a line for each invalid field. Returns its exit code."""
     hints: list[str] = getattr(error, "__notes__", [])
     match error:
-        case UsageError() if "docs/" not in str(error):
-            return _print_error(str(error), [*error.notes, *_refer_to_manual(argv)], error.exit_code)
+        case UsageError():
+            return _print_error(str(error), [*error.notes, *_refer_to_manual(command, error.page)], error.exit_code)
         case CommandError():
             return _print_error(str(error), error.notes, error.exit_code)
         case Refused():
@@ -76,7 +76,7 @@ def _report_error(error: CommandError | ClientError, argv: Sequence[str]) -> Exi
                 if field.message not in message  # a single error usually is the whole message
             ]
             if error.status == 400:
-                notes += _refer_to_manual(argv)
+                notes += _refer_to_manual(command)
             if error.status in (401, 403):
                 notes.append("Set DKRON_API_TOKEN to a valid token whose roles allow this. See docs/guides/teams.md.")
             if isinstance(error, Unavailable):
@@ -90,13 +90,12 @@ def _report_error(error: CommandError | ClientError, argv: Sequence[str]) -> Exi
             return _print_error(str(error), [note, *hints, _SEE_TROUBLESHOOTING], ExitCode.UNREACHABLE)
 
 
-def _refer_to_manual(argv: Sequence[str]) -> list[str]:
-    """Return a note that names the page about the command or its group, if there is such a page."""
+def _refer_to_manual(command: str, page: str = "") -> list[str]:
+    """Return a note that names this page, or else the page about the command or its group, if there is one."""
     from dkronpy.cli.base.hints import find_page
 
-    words = find_positional_words(argv)
-    page = find_page(" ".join(words[:2])) or find_page(" ".join(words[:1]))
-    return [f"See docs/{page}."] if page else []
+    page = page or find_page(command) or find_page(command.rpartition(" ")[0])
+    return [f"See {page}."] if page else []
 
 
 def _explain_encoding_error(error: UnicodeEncodeError) -> str:

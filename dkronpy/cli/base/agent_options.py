@@ -50,4 +50,4 @@ def load_config(options: Sequence[str], positionals: list[str] | None = None) ->
     try:
         return config.load(options, os.environ, positional_arguments=positionals)
     except config.SettingsError as error:
-        raise UsageError("invalid configuration (see docs/reference/settings.md)", str(error).splitlines()) from error
+        raise UsageError("invalid configuration", str(error).splitlines(), "docs/reference/settings.md") from error

@@ -51,10 +51,12 @@ class CommandError(Exception):
 
 
 class UsageError(CommandError):
-    """The command line or an input file is invalid."""
+    """The command line or an input file is invalid. `page` is the page of the manual that helps, if that is not the
+    page about the command."""
 
-    def __init__(self, message: str, notes: Sequence[str] = ()) -> None:
+    def __init__(self, message: str, notes: Sequence[str] = (), page: str = "") -> None:
         super().__init__(message, ExitCode.USAGE, notes)
+        self.page = page
 
 
 @contextmanager

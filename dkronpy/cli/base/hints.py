@@ -110,9 +110,9 @@ _DESTRUCTIVE_WORDS: Final = {
 
 
 def find_page(command: str) -> str:
-    """Return the path below docs/ of the page that explains a command such as `dkron job run`, or an empty string."""
+    """Return the path of the page that explains a command such as `dkron job run`, or an empty string."""
     words = command.removeprefix("dkron ")
-    return next((f"{page}.md" for page, names in COMMANDS_BY_PAGE.items() if words in names.split("|")), "")
+    return next((f"docs/{page}.md" for page, names in COMMANDS_BY_PAGE.items() if words in names.split("|")), "")
 
 
 def find_advice(command: str) -> str:

@@ -137,7 +137,7 @@ class CommandParser(argparse.ArgumentParser):
         if self.examples:
             formatter.add_text("\n  ".join(["examples:", *self.examples]))
         if page := hints.find_page(self.prog):
-            formatter.add_text(f"See docs/{page} in the manual.")
+            formatter.add_text(f"See {page} in the manual.")
         formatter.add_text(self.epilog)
         return formatter.format_help()
 

@@ -43,7 +43,7 @@ def explain_errors() -> Generator[None]:
     try:
         yield
     except SettingsError as error:
-        raise UsageError("invalid configuration (see docs/reference/settings.md)", str(error).splitlines()) from error
+        raise UsageError("invalid configuration", str(error).splitlines(), "docs/reference/settings.md") from error
     except (OSError, JoinError, ReplicationError, BadCertificateError) as error:
         raise CommandError(str(error)) from error
 

@@ -177,6 +177,11 @@ def test_documentation_has_every_command() -> None:
 def test_a_refused_request_names_the_page_that_helps(dkron: Dkron, server: FakeServer, status: int, page: str) -> None:
     server.on("POST", "/v1/jobs/a/run", problem(status, "no"))
     assert dkron("job", "run", "a").err.endswith(f"See docs/{page}.md.\n")
+    assert dkron("run", "a").err.endswith(f"See docs/{page}.md.\n")
+
+
+def test_a_wrong_setting_names_only_the_page_about_settings(dkron: Dkron) -> None:
+    assert re.findall(r"docs/\S+\.md", dkron("backup", "file", "--rpc-port=none").err) == ["docs/reference/settings.md"]
 
 
 @pytest.mark.parametrize("page", COMMANDS_BY_PAGE)
