@@ -136,8 +136,7 @@ def _print_report(context: CommandContext, rows: Sequence[Row]) -> None:
 
 
 def _print_token_advice(context: CommandContext, reports: Sequence[tuple[PolicyRoles, Sequence[Row]]]) -> None:
-    """Print the command that creates a token, for each policy whose roles were all imported. A role that the policy no
-    longer produces is reported as `gone`, and works until you delete it."""
+    """Print the command that creates a token, for each policy whose roles were all imported."""
     ready = [result for result, rows in reports if result.roles and all(row["action"] != "kept" for row in rows)]
     if ready:
         context.note("dkron: Dkron's tokens don't work here. Make a new one for each holder of a policy:")
