@@ -11,7 +11,7 @@ from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.parser import CommandHandler, CommandParser
 
 if TYPE_CHECKING:
-    from dkronpy.cluster.config import LoadedSettings
+    from dkronpy.cluster.config import LoadedSettings, SettingsError
 
 
 def add_agent_command(
@@ -50,4 +50,8 @@ def load_config(options: Sequence[str], positionals: list[str] | None = None) ->
     try:
         return config.load(options, os.environ, positional_arguments=positionals)
     except config.SettingsError as error:
-        raise UsageError("invalid configuration", str(error).splitlines(), "docs/reference/settings.md") from error
+        raise explain_invalid_settings(error) from error
+
+
+def explain_invalid_settings(error: SettingsError) -> UsageError:
+    return UsageError("invalid configuration", str(error).splitlines(), "docs/reference/settings.md")

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy import __version__
+from dkronpy.cli.base.agent_options import explain_invalid_settings
 from dkronpy.cli.base.context import (
     CLIENT_FILE_NAME,
     CommandContext,
@@ -43,7 +44,7 @@ def explain_errors() -> Generator[None]:
     try:
         yield
     except SettingsError as error:
-        raise UsageError("invalid configuration", str(error).splitlines(), "docs/reference/settings.md") from error
+        raise explain_invalid_settings(error) from error
     except (OSError, JoinError, ReplicationError, BadCertificateError) as error:
         raise CommandError(str(error)) from error
 
