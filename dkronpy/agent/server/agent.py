@@ -157,7 +157,8 @@ class ServerAgent(AgentWithMetrics):
         if not await self._wait_for_store(server, services, group):
             self._systemd.notify_stopping()
             return
-        build_validator(Job)  # This blocks the loop. On a busy machine, a leader would be voted out over its first job.
+        # Build the validator before leading. On a busy machine, it blocks the loop long enough to cause an election.
+        build_validator(Job)
         freeze_and_enable_gc()
         leading = start_critical_task(group, server.candidacy.run(), "leading", may_end=self._stop.is_set)
         api = server.build_api(services)
