@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.leader.resources import FireSuspension, LeaderResources
@@ -58,7 +58,7 @@ class StandbyHolder(FireSuspension):
         mirror = resources.mirror
         keys = resources.keys
         while (pairing := pairing_of(mirror)) is not None and pairing.value.pending:
-            new = msgspec.structs.replace(pairing.value, pending=False)
+            new = replace(pairing.value, pending=False)
             old = Cursor(resources.now()) if mirror.cursor is None else mirror.cursor.value
             operations: list[Put] = []
             if not new.standby:
@@ -67,10 +67,11 @@ class StandbyHolder(FireSuspension):
                 if not _has_loaded_all_jobs(mirror):
                     # A copied job that the leader only loaded after the takeover would repeat all runs since its edit.
                     return
-                cursor = Cursor(*new.position(old), old.commit + 1, notified=new.notified or old.notified)
+                cursor = replace(new.newest_cursor(old), commit=old.commit + 1, notified=new.notified or old.notified)
                 operations.append(Put(keys.cursor(), encode(cursor)))
+                new = replace(new, catch_up=None, is_newcomer=False)
             elif not new.copied:  # nothing was copied yet, so the job states are still this cluster's own
-                new = msgspec.structs.replace(new, notified=old.notified)
+                new = replace(new, notified=old.notified, catch_up=new.find_catch_up(old))
             operations.append(Put(keys.of(PAIRING)(), encode(new)))
             seen = mirror.revision
             try:

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.job_state import JobState, StandbyResults
+from dkronpy.core.model.job_state import EarlyFires, JobState, StandbyResults
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.values.units import TimeNs
 
@@ -45,7 +45,11 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     copied: TimeNs = 0
     """When the newest complete copy was made, by the other cluster's clock."""
     decided: tuple[TimeNs, str] = (0, "")
-    """The other cluster's cursor at that copy, as (time, job)."""
+    """The (time, job) up to which the other cluster had handled all scheduled runs at that copy."""
+    catch_up: Cursor | None = None
+    """The whole cursor of the cluster that scheduled last, if it was still catching up on an earlier period."""
+    is_newcomer: bool = False
+    """Whether this cluster has never scheduled the pair's jobs, so that its own cursor says nothing about them."""
     notified: TimeNs = 0
     """The id of the last notification batch that the copied job states reflect. A standby can't use its own
     `Cursor.notified` for this, because notifications about its own alarms advance that."""
@@ -67,10 +71,22 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def position(self, cursor: Cursor | None) -> tuple[TimeNs, str]:
         """Return the (time, job) up to which either cluster has handled all scheduled runs, given the local cursor."""
-        if cursor is None:
-            return self.decided
+        newest = self.newest_cursor(cursor)
         # A sweep is an earlier period on which the leader is still catching up.
-        return max(self.decided, min([(cursor.time, cursor.job), *((s.start, s.job) for s in cursor.sweeps)]))
+        return max(self.decided, min([(newest.time, newest.job), *((s.start, s.job) for s in newest.sweeps)]))
+
+    def newest_cursor(self, local: Cursor | None) -> Cursor:
+        """Return the cursor from which the pair's next leader continues."""
+        if self.is_newcomer and self.decided[0]:
+            local = None
+        # The first one wins a tie, because a standby's leader drops the sweeps of its local cursor.
+        cursors = filter(None, (self.catch_up, Cursor(*self.decided), local))
+        return max(cursors, key=lambda cursor: (cursor.time, cursor.job))
+
+    def find_catch_up(self, local: Cursor | None) -> Cursor | None:
+        """Return the `newest_cursor` if it has sweeps, which `position` can't express."""
+        newest = self.newest_cursor(local)
+        return newest if newest.sweeps else None
 
 
 class PairingStatus(msgspec.Struct, frozen=True, gc=False):
@@ -136,6 +152,8 @@ class SyncResponse(msgspec.Struct, frozen=True, gc=False):
     """Jobs whose backfills have runs in flight in a standby."""
     cancellations: tuple[BackfillCancellation, ...] = ()
     """Backfills that are cancelled in a standby, and have yet to end."""
+    catch_up: Cursor | None = None
+    """The sender's whole cursor, if it is catching up on the period that begins at `decided`."""
 
     @property
     def is_from_old_release(self) -> bool:
@@ -170,19 +188,21 @@ def step_down(pairing: Pairing, peer: PairingStatus, changed_at: Mapping[str, Ti
         pending=True,
         turn=peer.turn,
         decided=pairing.decided,
+        catch_up=pairing.catch_up,
         unseen=unseen,
     )
 
 
 def with_replicated_fields(state: JobState, source: JobState) -> JobState:
-    """Return `source` with the fields of `state` that aren't replicated, as they track the local leader's progress."""
+    """Return `source` with the fields of `state` that aren't replicated, as they track the local leader's progress.
+
+    `decided` and `early` are replicated, because they complete the cursor. The mark of a clock correction is not."""
     return msgspec.structs.replace(
         source,
         adopted=state.adopted,
-        decided=state.decided,
         adopting=state.adopting,
         settled=state.settled,
-        early=state.early,
+        early=source.early and EarlyFires(0, 0, source.early.fires),
         purge=state.purge,
         kept=state.kept,
         leftovers=state.leftovers,

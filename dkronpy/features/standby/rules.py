@@ -96,9 +96,8 @@ def apply_response(pairing: Pairing, response: SyncResponse, copied: CopyResult 
     if not pairing.standby:
         return replace(pairing, trouble="", unplanned=pairing.unplanned and now - pairing.since < MIN_TAKEOVER_ALARM_NS)
     if copied is not None:
-        pairing = replace(
-            pairing, other=peer.id, decided=response.decided, missing=copied.missing, unseen=copied.unseen
-        )
+        pairing = replace(pairing, other=peer.id, missing=copied.missing, unseen=copied.unseen)
+        pairing = replace(pairing, decided=response.decided, catch_up=response.catch_up)
         pairing = pairing if copied.is_behind else replace(pairing, copied=response.now)
         pairing = pairing if response.notified is None else replace(pairing, notified=response.notified)
     if peer.schedules:
@@ -130,9 +129,19 @@ def apply_failure(
 
 def _take_over(pairing: Pairing, now: TimeNs) -> Pairing:
     by = STANDBY_AUTHOR if pairing.asked is None else pairing.asked.by
-    new = Pairing(pairing.id, pairing.other, since=now, by=by, pending=True, turn=max(now, pairing.turn + 1))
-    return replace(
-        new, copied=pairing.copied, decided=pairing.decided, notified=pairing.notified, backfilling=pairing.backfilling
+    return Pairing(
+        pairing.id,
+        pairing.other,
+        since=now,
+        by=by,
+        pending=True,
+        turn=max(now, pairing.turn + 1),
+        copied=pairing.copied,
+        decided=pairing.decided,
+        catch_up=pairing.catch_up,
+        is_newcomer=pairing.is_newcomer,
+        notified=pairing.notified,
+        backfilling=pairing.backfilling,
     )
 
 

@@ -82,7 +82,8 @@ class PairingWriter(Writer):
             await self._mirror.wait_for_revision(self._mirror.revision + 1)
 
     def _new_pairing(self, standby: bool, by: str) -> Pairing:
-        return Pairing(secrets.token_hex(8), standby=standby, since=self._now(), by=by, pending=standby)
+        id = secrets.token_hex(8)
+        return Pairing(id, standby=standby, since=self._now(), by=by, pending=standby, is_newcomer=standby)
 
     def _audit_role(self, new: Pairing) -> Put:
         action = AuditAction.PAUSED if new.standby else AuditAction.RESUMED
@@ -159,6 +160,7 @@ def build_sync_response(mirror: Mirror, pairing: Pairing, request: SyncRequest, 
         PairingStatus.of(pairing),
         stopped=stopped,
         decided=pairing.position(cursor),
+        catch_up=pairing.find_catch_up(cursor),
         now=now,
         revision=until,
         records=records,
