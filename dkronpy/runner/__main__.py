@@ -12,6 +12,7 @@ import argparse
 import asyncio
 import encodings.idna  # noqa: F401
 import faulthandler
+import gc
 import logging
 import os
 import sys
@@ -31,6 +32,9 @@ log = logging.getLogger(__name__)
 
 _READY_MARKER: Final = "serves"
 _MAX_LOG_BYTES: Final = 1 << 20  # A longer log is emptied at the start.
+_OBJECTS_PER_COLLECTION: Final = 5000
+"""With Python 3.11's 700, a busy runner scans its calls in flight again and again. With far more, the buffers of failed
+calls would stay in memory for long."""
 
 
 class _RunnerLoop(IsolatedThreadsMixin, asyncio.SelectorEventLoop):
@@ -66,6 +70,7 @@ def _run(path: Path, parent: TextIO) -> int:
     try:
         os.chdir("/")
         capabilities.disable_inheritance()
+        gc.set_threshold(_OBJECTS_PER_COLLECTION)
         with asyncio.Runner(loop_factory=_RunnerLoop) as loop:
             return loop.run(_serve(path, parent))
     except Exception as error:

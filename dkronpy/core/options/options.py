@@ -14,7 +14,7 @@ import msgspec
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.units import SECOND, parse_bytes, parse_duration
 from dkronpy.core.values.words import split_shell_words
-from dkronpy.util.net.urls import split_url
+from dkronpy.util.net.urls import server_of
 
 # ---- Reads the text options of executors and processors.
 
@@ -110,7 +110,7 @@ def validate_http_url(text: str) -> str:
     if _BLANK_OR_CONTROL_PATTERN.search(text):
         raise ValueError(f"{text[:80]!r} contains white space or control characters: {fix}")
     try:
-        parts = urlsplit(split_url(text)[0])  # `urlsplit` has a cache, and many URLs have the same server.
+        parts = urlsplit(server_of(text))  # `urlsplit` has a cache, and many URLs have the same server.
         _ = parts.port  # Reading the port validates it.
     except ValueError as error:
         raise ValueError(f"{text[:80]!r} is not a URL ({error}): {fix}") from None

@@ -18,7 +18,7 @@ from dkronpy.runner.http.host_queue import HostQueue
 from dkronpy.runner.http.outcome import HttpOutcome
 from dkronpy.runner.spool import format_note
 from dkronpy.runner.system.deferred_modules import DeferredModules
-from dkronpy.util.net.urls import split_url
+from dkronpy.util.net.urls import server_of
 from dkronpy.util.threads import DaemonThreadPool
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ class HttpJobClient:
         except (ImportError, OSError) as error:
             return HttpOutcome(ExecutionState.FAILED, f"the runner can't import aiohttp ({error}): restart the agent")
         webhook_id = build_webhook_id(dispatch.job, dispatch.env.get(JOB_CREATED_VARIABLE, ""), dispatch.group)
-        key = (*_find_host(split_url(config.url)[0]), config.max_calls > 0)
+        key = (*_find_host(server_of(config.url)), config.max_calls > 0)
         queue = self._queues[key]
         limit = min(config.max_calls or MAX_CALLS_PER_HOST, self._max_descriptors)
         try:

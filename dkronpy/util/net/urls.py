@@ -6,16 +6,22 @@ import re
 from typing import Final
 from urllib.parse import quote
 
-_URL_PATTERN: Final = re.compile(r"([^/?#]*(?://[^/?#]*)?)([^?#]*)\??([^#]*)")
+_SERVER_PATTERN: Final = re.compile(r"[^/?#]*(?://[^/?#]*)?")
 _ILLEGAL_CHARS_PATTERN: Final = re.compile(r"[^A-Za-z0-9_.~%/?:@!$&'()*+,;=-]+|%(?![0-9A-Fa-f]{2})")
 
 
+def server_of(url: str) -> str:
+    """Return the part of a URL before its path, such as `https://login@host:port`."""
+    match = _SERVER_PATTERN.match(url)
+    assert match is not None  # The match may be empty.
+    return match[0]
+
+
 def split_url(url: str) -> tuple[str, str]:
-    """Return the server (`https://login@host:port`) and the target (`/path?query`), in which only illegal characters
-    are escaped. The target is empty if the URL has neither a path nor a query."""
-    match = _URL_PATTERN.match(url)
-    assert match is not None  # Each part may be empty.
-    server, path, query = match.groups()
+    """Return the server and the target (`/path?query`), in which only illegal characters are escaped. The target is
+    empty if the URL has neither a path nor a query."""
+    server = server_of(url)
+    path, _, query = url[len(server) :].partition("#")[0].partition("?")
     return server, _ILLEGAL_CHARS_PATTERN.sub(_escape, f"{path or '/'}?{query}" if query else path)
 
 
