@@ -25,7 +25,7 @@ from dkronpy.core.planner.timing.backlog import (
 )
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
-from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
+from dkronpy.core.planner.timing.fires import compile_without_spread, next_fire, with_spread
 from dkronpy.core.planner.timing.lanes import LanedTimeline
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
@@ -98,18 +98,21 @@ class JobDefinitions:
                 continue
             timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at
             key = timing, job.name <= cursor.job
-            schedule, fire = _UNKNOWN if job.spread else firsts.get(key, _UNKNOWN)
+            schedule, fire = firsts.get(key, _UNKNOWN)
             if schedule is None:
                 yield
                 if (schedule := _compile_or_log(job)) is None:
                     continue
                 fire = next_fire(job, schedule, cursor.decided_until(job.name))
-                if not job.spread and not depends_on_job(job.schedule, job.hash):
+                if not depends_on_job(job.schedule, job.hash):
                     if len(firsts) >= _MAX_SHARED_TIMINGS:
                         firsts.clear()
                     firsts[key] = schedule, fire
             elif not number % _QUICK_JOBS_PER_YIELD:
                 yield
+            if job.spread:
+                schedule = with_spread(job, schedule)
+                fire = next_fire(job, schedule, cursor.decided_until(job.name))
             if fire is not None and fire <= job.since:
                 fire = next_fire(job, schedule, job.since)
             self.timeline.put_at(job, schedule, fire)
@@ -139,7 +142,8 @@ class JobDefinitions:
             return None
         if (known := self.timeline.schedule(job)) is not None:
             return known
-        return _compile_or_log(job)
+        schedule = _compile_or_log(job)
+        return None if schedule is None else with_spread(job, schedule)
 
     def edits_to_adopt(self, name: str) -> list[Edit]:
         """Return the edits to adopt next: those of an adoption that has begun, or else all that apply."""
@@ -291,8 +295,9 @@ class JobDefinitions:
 
 
 def _compile_or_log(job: Job) -> Schedule | None:
+    """Return the job's schedule without its `spread`."""
     try:
-        return compile_schedule(job)
+        return compile_without_spread(job)
     except ScheduleError as error:
         log.error("can't read the schedule of a stored job, so it doesn't fire: %s", error, extra={"job": job.name})
         return None

@@ -23,14 +23,22 @@ _next_fire_cache: Final[dict[int, tuple[Schedule, int, int | None]]] = {}
 
 def compile_schedule(job: Job) -> Schedule:
     """Return the job's schedule, which never fires if the job has none. Raises ScheduleError."""
+    return with_spread(job, compile_without_spread(job))
+
+
+def compile_without_spread(job: Job) -> Schedule:
+    """Like `compile_schedule`, but without the job's own delay."""
     hash_seed = job.hash_id or job.name
     if job.schedules:
-        schedule = _combine_schedules(job, hash_seed)
-    else:
-        schedule = parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)
+        return _combine_schedules(job, hash_seed)
+    return parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)
+
+
+def with_spread(job: Job, schedule: Schedule) -> Schedule:
+    """Delay a schedule by the part of the job's `spread` that its name selects."""
     if job.spread < SECOND:
         return schedule
-    return ShiftedSchedule(schedule, hash_in_range(hash_seed, "spread", job.spread // SECOND) * SECOND)
+    return ShiftedSchedule(schedule, hash_in_range(job.hash_id or job.name, "spread", job.spread // SECOND) * SECOND)
 
 
 def _combine_schedules(job: Job, hash_seed: str) -> Schedule:
