@@ -26,7 +26,7 @@ from dkronpy.api.jobs.validation import find_budget_errors, validate_timing
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import TIMING_FIELDS, Job
 from dkronpy.core.model.nodes.member import split_tag_count
-from dkronpy.core.planner.timing.exclusions import Exclusions, early_fires
+from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import compile_schedule, readable_schedule
 from dkronpy.core.planner.timing.minutes import count_fires_by_interval
 from dkronpy.core.schedule import Schedule, describe_fire
@@ -228,8 +228,12 @@ class NextFires:
         """Return how long the oldest known fire has been due without a decision of the leader."""
         cursor = self._mirror.cursor
         decided = (cursor.value.time, cursor.value.job) if cursor is not None else (0, "")
-        if self._overdue is None or self._overdue <= decided:
-            self._overdue = next((fire for fire in self._fires if decided < fire), None)
+
+        def is_undecided(fire: tuple[TimeNs, str]) -> bool:
+            return decided < fire and not contains_fire(early_fires(state_of(self._mirror, fire[1])), fire[0])
+
+        if self._overdue is None or not is_undecided(self._overdue):
+            self._overdue = next(filter(is_undecided, self._fires), None)
         if self._overdue is None or self._overdue[1] not in self._mirror.jobs:
             self._overdue = None
             return 0

@@ -34,7 +34,7 @@ class JobStatus(StrEnum):
 
 class AdoptionProgress(msgspec.Struct, frozen=True, gc=False):
     """The leader's progress in switching to the job's revisions up to `since`. It must first decide the fires of the
-    older revisions, and has done so up to `decided`. Newer revisions wait until this adoption is complete."""
+    older revisions, and has done so up to `decided`. A newer revision from before that time waits its turn."""
 
     since: TimeNs
     decided: TimeNs

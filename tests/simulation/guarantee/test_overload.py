@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from dkronpy.api.runs.explain_words import explain_run
 from dkronpy.cluster.leader.renames import plan_last_step
+from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.core.model.outage import NotifySettings, Urgency
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
@@ -38,6 +39,7 @@ def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load, "MIN_NODE_QUEUE_DISPATCHES", 2)
     monkeypatch.setattr(load, "NODE_HEADROOM_DISPATCHES", 40)
     monkeypatch.setattr(load, "MAX_PENDING_RESULTS", 30)
+    monkeypatch.setattr(load, "MAX_EDIT_TURNS", 3)
 
 
 class SlowWorld(World):
@@ -217,12 +219,112 @@ def test_other_jobs_do_not_wait_until_a_burst_is_sorted(monkeypatch: pytest.Monk
     world.put(Job("x-urgent", 0, schedule="2 * * * * *", notify=URGENT))
     world.put(Job("x-important", 0, schedule="2 * * * * *", priority=1))
     world.put(Job("x-ordinary", 0, schedule="2-4 * * * * *"))
+    world.put(Job("x-parent", 0, schedule="2 * * * * *"))
+    world.put(Job("child", 0, parent_job="x-parent", notify=URGENT))
     world.advance(SECOND)
     world.steps = 1
     world.advance(7 * SECOND)
-    assert len(world.delays("x-")) == 5
+    assert len(world.delays("x-")) == 6
     assert max(world.delays("x-")) < SECOND
     world.finish()
+    del world.store.edits["child"]
+    check_all(world)
+
+
+@pytest.mark.parametrize("bottleneck", [Bottleneck.NODES, Bottleneck.LEADER])
+@pytest.mark.parametrize("changes_leader", [False, True])
+def test_other_jobs_stay_on_time_while_a_late_crowd_is_edited(bottleneck: Bottleneck, changes_leader: bool) -> None:
+    world = SlowWorld(1)
+    world.take_lead()
+    add_crowd(world, 100)
+    crowd = [replace(job, catchup=Catchup(600 * SECOND)) for job in world.store.jobs.values()]
+    for job in crowd:
+        world.put(job)
+    world.put(Job("x-urgent", 0, schedule="* * * * * *", notify=URGENT))
+    world.put(Job("x-ordinary", 0, schedule="@every 1s"))
+    world.advance(2 * TICK)
+    if bottleneck is Bottleneck.NODES:
+        world.starts["n1"] = 4
+    else:
+        world.steps = 1
+        world.max_parts = 23
+    world.advance(10 * SECOND)
+    for job in crowd:
+        world.put(replace(job, disabled=True))
+    world.advance(2 * SECOND)
+    if changes_leader:
+        world.crash()
+        world.take_lead()
+    world.advance(2 * SECOND)
+    since = world.now
+    world.put(replace(world.store.jobs["x-ordinary"], priority=1))
+    world.put(Job("x-new", 0, schedule="* * * * * *"))
+    world.advance(5 * SECOND)
+    assert world.scheduler is not None
+    assert world.scheduler.has_pending_adoption
+    assert len(world.delays("x-", since)) >= 12
+    assert max(world.delays("x-", since)) <= SECOND
+    assert world.most_runs < 120
+    world.finish()
+    check_all(world)
+
+
+def test_an_interrupted_adoption_does_not_apply_a_definition_beyond_the_next_edit() -> None:
+    world = SlowWorld(1)
+    world.take_lead()
+    job = world.put(Job("job", 0, schedule="* * * * * *", catchup=Catchup(600 * SECOND)))
+    world.advance(SECOND)
+    world.crash()
+    world.advance(25 * SECOND)
+    world.put(replace(job, priority=1))
+    world.max_parts = 12
+    world.take_lead()
+    world.step()
+    assert world.store.states["job"].adopting is not None
+    world.crash()
+    world.advance(SECOND)
+    world.put(replace(job, disabled=True))
+    world.advance(60 * SECOND)
+    world.finish()
+    check_all(world)
+
+
+def test_edits_take_effect_while_the_cluster_stays_busy() -> None:
+    world = SlowWorld(1)
+    world.starts["n1"] = 2
+    world.take_lead()
+    add_crowd(world, 20)
+    for number in range(40):  # They differ, so they are no crowd, and keep the node busy.
+        world.put(Job(f"other-{number}", 0, schedule="* * * * * *", priority=number))
+    world.advance(10 * SECOND)
+    add_crowd(world, 20, schedule="@daily")
+    world.advance(20 * SECOND)
+    assert world.scheduler is not None
+    assert world.scheduler.load.busy
+    assert not world.scheduler.has_pending_adoption
+    world.finish()
+    check_all(world)
+
+
+def test_fires_that_are_given_up_together_end_at_a_pause_or_a_blackout() -> None:
+    world = SlowWorld(1)
+    world.starts["n1"] = 1
+    world.take_lead()
+    add_crowd(world, 60)
+    start = (world.now // SECOND + 20) * SECOND
+    for job in [*world.store.jobs.values()]:
+        world.put(replace(job, blackouts=(Blackout(start=start, end=start + 3 * SECOND),)))
+    world.advance(40 * SECOND)
+    world.pause(True)
+    world.advance(2 * SECOND)
+    world.pause(False)
+    world.advance(15 * SECOND)
+    world.finish()
+    counts = Counter()
+    for record in world.history.values():
+        counts[record.reason] += record.count
+    assert (counts[Reason.EXCLUDED], counts[Reason.PAUSED]) == (3 * 60, 2 * 60)
+    assert any(record.count > 1 and record.reason == Reason.OUTSIDE_WINDOW for record in world.history.values())
     check_all(world)
 
 

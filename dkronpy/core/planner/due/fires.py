@@ -2,10 +2,12 @@
 
 As long as the cluster keeps up, fires are decided in the cursor's order: by time, then by job. Otherwise they wait in
 lanes, and some overtake others. The cursor then stays before the oldest undecided fire, and a fire that is decided
-ahead of it is added to `JobState.early` in the same commit. So no later leader repeats it, not even one of 0.3.0."""
+ahead of it is added to `JobState.early` in the same commit. So no later leader repeats it, not even one of 0.3.0.
+The cursor also stands still while an edit waits for its adoption, so all fires of that time are decided ahead of it."""
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache, partial
@@ -17,7 +19,6 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.job_state import EarlyFires
 from dkronpy.core.model.runs.execution import Obstacle, Reason
-from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
 from dkronpy.core.planner.state.load import Bottleneck
@@ -41,12 +42,13 @@ def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Decide the fires that are due, while the step and the cluster have room."""
     timeline = scheduler.timeline
     head = timeline.peek()
-    if head is None or head[0] > now or scheduler.has_pending_adoption:
-        held_by = None
-    elif timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS:
-        held_by = _Turns(scheduler, step, now).take()
-    else:
-        held_by = _decide_in_order(scheduler, step, now)
+    held_by = None
+    if head is not None and head[0] <= now:
+        is_adopting = scheduler.has_pending_adoption
+        if timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS or (is_adopting and scheduler.load.busy):
+            held_by = _Turns(scheduler, step, now, is_adopting).take()
+        elif not is_adopting:
+            held_by = _decide_in_order(scheduler, step, now)
     scheduler.load.finish_step(has_due_fires=timeline.is_due(now), held_by=held_by)
 
 
@@ -83,6 +85,8 @@ class _Turns:
     scheduler: SchedulerState
     step: Step
     now: TimeNs
+    is_adopting: bool
+    """Whether an edit waits for its adoption, so that the cursor must not move."""
     held_by: Bottleneck | None = None
     cause: Obstacle | None = None
     """What is noted for late fires, if the cluster is behind."""
@@ -95,8 +99,9 @@ class _Turns:
         """Decide fires while the step has room. If all that are left have to wait, return what for."""
         scheduler = self.scheduler
         timeline = scheduler.timeline
-        urgent = partial(is_urgent, job_of=scheduler.current, dependents=scheduler.dependents)
-        self.is_sorted = timeline.sort_due(self.now, MAX_SORTED_FIRES_PER_STEP, urgent)
+        self.is_sorted = timeline.sort_due(self.now, MAX_SORTED_FIRES_PER_STEP, scheduler.is_urgent)
+        if not self.is_sorted:
+            timeline.sort_urgent_parents(self.now, scheduler.dependents, scheduler.is_urgent)
         self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
         timeline.open_lanes()
         while timeline.waiting and self.step.has_room(3):
@@ -106,8 +111,9 @@ class _Turns:
             elif (fire := timeline.front(self._must_wait)) is None:
                 return self.held_by if self.is_sorted else None
             timeline.turns += 1
+            scheduler.load.edit_turns += 1
             self._take_turn(fire)
-            timeline.sort_due(self.now, 1, urgent)  # The job's next fire may be due, too.
+            timeline.sort_due(self.now, 1, scheduler.is_urgent)  # The job's next fire may be due, too.
             if scheduler.load.is_overloaded and self._has_completed_second(fire):
                 break  # A rename waits for a step that ends with the last fire of its time.
         return None
@@ -139,7 +145,7 @@ class _Turns:
     def _take_turn(self, waiting: WaitingFire) -> None:
         scheduler = self.scheduler
         (fire, name), job, schedule, _ = waiting
-        is_oldest = scheduler.timeline.peek() == waiting.position
+        is_oldest = not self.is_adopting and scheduler.timeline.peek() == waiting.position
         if is_oldest:
             self.step.cursor = scheduler.cursor = replace(scheduler.cursor, time=fire, job=name)
         if _was_decided_early(scheduler, self.step, name, fire, passed=scheduler.cursor.decided_until(name)):
@@ -174,7 +180,9 @@ class _Turns:
         gives_up = first.reason is Reason.OUTSIDE_WINDOW and fire >= scheduler.load.since
         early = early_fires(scheduler.state(job.name))
         overdue = self._due_after(job, schedule, fire)
-        for later in overdue:
+        if gives_up and not (early and early[-1] > fire):
+            fires += self._until_obstacle(job, fire, overdue[:-1])
+        for later in overdue[len(fires) - 1 :]:
             if early and contains_fire(early, later):
                 break
             decision = scheduler.exclusions.decide(job, schedule, later, now, scheduler.pause)
@@ -188,6 +196,14 @@ class _Turns:
                 return [_for_fires(first, fires), decision], [*fires, later]
             fires.append(later)
         return [_for_fires(first, fires)], fires
+
+    def _until_obstacle(self, job: Job, fire: TimeNs, later: list[TimeNs]) -> list[TimeNs]:
+        """Return the `later` fires before the next pause or exclusion, which is much faster than deciding each one.
+        `fire` must be neither paused nor excluded."""
+        if (pause := self.scheduler.pause) is not None and pause.since >= fire:
+            later = later[: bisect_right(later, pause.since)]
+        change = self.scheduler.exclusions.next_change(job, fire)
+        return later if change is None else later[: bisect_left(later, change)]
 
     def _due_after(self, job: Job, schedule: Schedule, fire: TimeNs) -> list[TimeNs]:
         """Return the job's due fires after this one, as far as one record can hold them."""

@@ -94,6 +94,11 @@ class BacklogSpan:
     until: TimeNs
     already_decided: DecidedFires | None = None
 
+    def has_fire_until(self, time: TimeNs) -> bool:
+        """Return whether the span has an undecided fire at this time or before it."""
+        fires = iterate_fires(partial(next_fire, self.job, self.schedule), self.after, min(self.until, time))
+        return any(self.already_decided is None or not self.already_decided.contains(fire) for fire in fires)
+
 
 def edit_in_force(edits: Sequence[Edit], start: TimeNs, at: TimeNs, end: TimeNs) -> tuple[Edit | None, TimeNs | None]:
     """Return the edit whose definition applied at `at`, and its first fire in [start, end), which includes `at`.

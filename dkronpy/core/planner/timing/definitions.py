@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Sweep
+from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.state.state_table import StateTable
 from dkronpy.core.planner.timing.backlog import (
     BacklogSpan,
@@ -68,6 +69,8 @@ class JobDefinitions:
         self.backlogs: dict[str, JobBacklog] = {}
         self.edited: dict[str, JobBacklog] = {}
         """Those of the `backlogs` that have edits."""
+        self.newly_edited: dict[str, None] = {}
+        """The jobs whose newest edits the planner has yet to look at."""
         self.upcoming_edits: dict[str, deque[Edit]] = {}
         """Edits that do not apply yet, by job: the server that wrote them has a clock that is ahead, a new job waits
         for its dependent jobs, or the job is `compiling`."""
@@ -80,6 +83,9 @@ class JobDefinitions:
     def current(self, name: str) -> Job | None:
         """Return the definition that applies now, even if it still waits for its adoption."""
         return self.backlogs[name].edits[-1].job if self.has_unadopted_edit(name) else self.jobs.get(name)
+
+    def is_urgent(self, job: Job) -> bool:
+        return is_urgent(job, self.current, self.dependents)
 
     def has_unadopted_edit(self, name: str) -> bool:
         """Return whether an edit of the job applies now and waits for its adoption."""
@@ -146,10 +152,13 @@ class JobDefinitions:
         return None if schedule is None else with_spread(job, schedule)
 
     def edits_to_adopt(self, name: str) -> list[Edit]:
-        """Return the edits to adopt next: those of an adoption that has begun, or else all that apply."""
+        """Return the edits to adopt next. These are all that apply, unless an adoption has already decided fires after
+        an edit that it did not know. That adoption then ends with the edits that it began with."""
         edits = self.backlogs[name].edits
         adoption = self.state(name).adopting
-        return edits if adoption is None else [edit for edit in edits if edit.since <= adoption.since]
+        if adoption is not None and any(adoption.since < edit.since <= adoption.decided for edit in edits):
+            return [edit for edit in edits if edit.since <= adoption.since]
+        return edits
 
     def backlog_spans(self, name: str, edits: Sequence[Edit]) -> list[BacklogSpan]:
         """Return the time spans of the job's undecided fires, oldest first, given the `edits` to adopt next."""
@@ -252,6 +261,7 @@ class JobDefinitions:
                 backlog = self.backlogs.setdefault(name, JobBacklog(self.jobs.get(name), []))
                 backlog.edits.append(edits.popleft())
                 self.edited[name] = backlog
+                self.newly_edited[name] = None
                 # The adoption decides the old definition's remaining fires, so the timeline must not.
                 self.timeline.remove(name)
             if not edits:

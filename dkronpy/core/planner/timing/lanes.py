@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import CatchupPolicy, Job
@@ -55,6 +55,7 @@ class LanedTimeline(FireTimeline):
         self._waiting_by_kind = Counter[object]()
         self._claims: dict[str, int] = {}
         """The jobs that go first because they have lost fires. The highest claim wins."""
+        self._parents_sorted_until: TimeNs = 0
 
     def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
         if self.waiting:
@@ -85,6 +86,16 @@ class LanedTimeline(FireTimeline):
             job, schedule = self.take(position[1])
             self._enter_lane(position, job, schedule, urgent=is_urgent(job))
         return False
+
+    def sort_urgent_parents(self, now: TimeNs, parents: Iterable[str], is_urgent: Callable[[Job], bool]) -> None:
+        """Move the due fires of those `parents` to their lanes on which urgent jobs depend. Nothing in their own
+        definitions sets them apart from the bulk of a burst. The search is made once for each burst."""
+        if (unsorted := self.find_due(now)) is None or unsorted[0] <= self._parents_sorted_until:
+            return
+        self._parents_sorted_until = now
+        for entry in filter(None, map(self._entries.get, parents)):
+            if (fire := entry.fire) is not None and fire <= now and is_urgent(entry.job):
+                self._enter_lane((fire, entry.job.name), *self.take(entry.job.name), urgent=True)
 
     def _enter_lane(self, position: Position, job: Job, schedule: Schedule, *, urgent: bool) -> None:
         # One-time jobs are all alike, although their times differ.

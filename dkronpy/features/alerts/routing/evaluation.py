@@ -42,7 +42,7 @@ class JobEvaluation:
         self._batch = batch
         self._job = job
         self._team = alerts.team_of(job.name)
-        self._urgent = alerts.is_urgent(job)
+        self._urgent = alerts.scheduler.is_urgent(job)
         self.state = with_blocked_outage(alerts, job, batch.id)
         self.next_evaluation: TimeNs | None = None
         self.watched = False

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from dkronpy.core.model.auth.roles import Role
-from dkronpy.core.model.job import Job
-from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.teams import Teams
 from dkronpy.core.values.units import DurationNs, TimeNs
@@ -57,6 +55,3 @@ class AlertState:
 
     def team_of(self, name: str) -> str:
         return self._teams.team_of(name, self.scheduler.known_job(name))
-
-    def is_urgent(self, job: Job) -> bool:
-        return is_urgent(job, self.scheduler.current, self.scheduler.dependents)

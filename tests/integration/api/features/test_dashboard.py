@@ -10,10 +10,12 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.api.app import MAINTENANCE_KEY
 from dkronpy.cluster.node.reachability import PortReport
+from dkronpy.core.model.job_state import EarlyFires
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, Drain
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.planner.timing.exclusions import pack_fires
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
 from dkronpy.features.alerts.model.notification import Alarm, Notification
 from dkronpy.storage.catalog.keys import encode
@@ -107,6 +109,8 @@ async def test_overview_shows_how_late_the_leader_is(node: ApiNode, api: TestCli
     assert (await (await api.get("/v1/overview")).json())["lag"] == 0
     node.now = NOW + 45 * SECOND
     assert (await (await api.get("/v1/overview")).json())["lag"] == 35.0, "the first fire, due after 10 s, is undecided"
+    await node.state("job1", early=EarlyFires(0, 0, pack_fires([NOW + 10 * SECOND])))
+    assert (await (await api.get("/v1/overview")).json())["lag"] == 0, "it has overtaken the cursor"
 
 
 async def test_overview_recovers_after_the_history_was_unavailable(node: ApiNode, api: TestClient) -> None:
