@@ -12,8 +12,8 @@ from typing import Final
 
 from dkronpy.cluster.replication.data_directory import Membership, StoreStage
 from dkronpy.storage.store import contract
+from dkronpy.storage.store.collector import ChangeCollector
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Page, Put, Store, StoreEntry, StoreEvent
-from dkronpy.util.tasks import cancel_and_wait
 
 _MAX_REVISIONS_PER_STORE: Final = 1 << 40
 _MOVED_MESSAGE: Final = "the store has moved"
@@ -128,22 +128,13 @@ class MovableStore(Store):
         The last commits put and delete the unused `marker_key`, so a watch that has seen the deletion has seen
         everything. `on_progress` gets the number of copied keys after each page. Raises StoreError."""
         source, offset = await self._current()
-        changed: dict[str, bytes | None] = {}
         revisions: dict[str, int] = {}
-
-        async def follow(revision: int) -> None:
-            async for events in source.watch("", revision):
-                changed.update({event.key: event.value for event in events})
-                if any(event.key == marker_key and event.value is None for event in events):
-                    return
+        start = (await source.list("", limit=1)).revision
+        changes = ChangeCollector(source, "", start, lambda event: event.key == marker_key and event.value is None)
 
         async def copy_changes() -> None:
-            pairs = [*changed.items()]
-            changed.clear()
-            revisions.update(await write_all(target, pairs))
+            revisions.update(await write_all(target, [(event.key, event.value) for event in changes.take()]))
 
-        # The watch starts before the listing, so it reports every change that the pages may miss.
-        watch_task = asyncio.create_task(follow((await source.list("", limit=1)).revision))
         try:
             async for page in contract.list_pages(source, ""):
                 revisions.update(await write_all(target, [(entry.key, entry.value) for entry in page.entries]))
@@ -153,12 +144,12 @@ class MovableStore(Store):
             # SQLite commits in order, so all others are before this one
             await source.commit([], [Put(marker_key, b"")])
             last_revision = await source.commit([], [Delete(marker_key)])
-            await watch_task
+            await changes.wait_for_last()
             await copy_changes()
             yield StoreCopy(last_revision + offset, revisions)
         finally:
             self._writable.set()
-            await cancel_and_wait(watch_task)
+            await changes.aclose()
 
 
 async def write_all(store: Store, pairs: Iterable[tuple[str, bytes | None]]) -> dict[str, int]:

@@ -7,8 +7,8 @@ would schedule or start again. A fire is a time at which a job is due, and a `gr
 from __future__ import annotations
 
 import uuid
-from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import aclosing, suppress
 
 from msgspec.structs import replace
 
@@ -40,7 +40,8 @@ from dkronpy.storage.backup.file import (
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import OnBackup
 from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History, HistoryError
-from dkronpy.storage.store.contract import CompactedError, Delete, Put, Store, list_all
+from dkronpy.storage.store.collector import ChangeCollector
+from dkronpy.storage.store.contract import CompactedError, Delete, Put, Store, list_all, list_pages
 
 PAGE_ENTRIES = 1000
 UNLIMITED_PAGE_ENTRIES = 1 << 31
@@ -139,7 +140,7 @@ async def _write_outputs(history: History, keys: Sequence[ExecutionKey], write: 
 async def _read_store(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:
     """Return the values that belong in a backup, by key without the keyspace, and their revision."""
     while True:
-        with suppress(CompactedError):  # listing took longer than the store keeps changes: start again
+        with suppress(CompactedError):  # The watch has fallen too far behind, or the store has moved.
             stored, revision = await _read_consistent(store, keys, page)
             break
     omitted = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is OnBackup.OMITTED}
@@ -153,32 +154,22 @@ async def _read_consistent(store: Store, keys: Keys, page: int) -> tuple[dict[st
     stored = {entry.key: entry.value for entry in first.entries}
     if not first.more:
         return stored, first.revision
-    for entry in await list_all(store, keys.root, after=first.entries[-1].key, page_size=page):
-        stored[entry.key] = entry.value
-    marker = uuid.uuid4().hex.encode()
-    await store.commit([], [Put(keys.backup_marker, marker)])
-    try:
-        return stored, await _apply_until_marker(store, keys, first.revision, stored, marker)
-    finally:
-        await store.commit([], [Delete(keys.backup_marker)])
-
-
-async def _apply_until_marker(store: Store, keys: Keys, revision: int, stored: dict[str, bytes], marker: bytes) -> int:
-    """Apply the changes after `revision` to `stored` until the backup's `marker` is set, and return its revision."""
-    changes = store.watch(keys.root, revision)
-    try:
-        async for events in changes:
-            for event in events:
-                if event.key == keys.backup_marker and event.value == marker:
-                    return event.revision
-                if event.value is None:
-                    stored.pop(event.key, None)
-                else:
-                    stored[event.key] = event.value
-        raise AssertionError("a watch only ends with an error")
-    finally:
-        if isinstance(changes, AsyncGenerator):
-            await changes.aclose()
+    marker = keys.backup_marker, uuid.uuid4().hex.encode()
+    changes = ChangeCollector(store, keys.root, first.revision, lambda event: (event.key, event.value) == marker)
+    async with aclosing(changes):
+        async for later in list_pages(store, keys.root, after=first.entries[-1].key, page_size=page):
+            stored |= {entry.key: entry.value for entry in later.entries}
+        await store.commit([], [Put(*marker)])
+        try:
+            await changes.wait_for_last()
+        finally:
+            await store.commit([], [Delete(keys.backup_marker)])
+    for event in changes.take():
+        if event.value is None:
+            stored.pop(event.key, None)
+        else:
+            stored[event.key] = event.value
+    return stored, changes.revision
 
 
 class _BackupSnapshot:

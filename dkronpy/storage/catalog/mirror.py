@@ -7,7 +7,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AsyncExitStack, contextmanager, suppress
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -32,6 +32,7 @@ from dkronpy.storage.catalog.compiler import ScheduleCompiler
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
 from dkronpy.storage.store import contract
+from dkronpy.storage.store.collector import ChangeCollector
 from dkronpy.storage.store.contract import Store, StoreEntry, StoreEvent
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.tasks import wait_for_event
@@ -46,6 +47,7 @@ _RECORDS_PER_PAGE: Final = 5000
 MAX_DECODED_STATES = 20_000
 """With more jobs than this, the mirror encodes their states, unless they are notable."""
 
+_LOADING_MESSAGE: Final = "the jobs are still being loaded from the store"
 EMPTY_STORE_MESSAGE: Final = (
     "the store is empty but used to hold the cluster's jobs: restore it, or restart all servers to start with an empty "
     "cluster"
@@ -300,6 +302,7 @@ class Mirror:
                 backoff.reset()
                 await self._follow()
             except contract.CompactedError as error:
+                self._progress = ""
                 log.warning("loading everything from the store again: %s", error)
             except contract.StoreUnavailableError as error:
                 self.healthy = False
@@ -312,13 +315,11 @@ class Mirror:
 
     async def _follow(self) -> None:
         """Apply the watch's events, and restart it after `renumber`. Raises CompactedError or StoreUnavailableError."""
-        epoch = self.keys.epoch()
         while True:
             self._renumbered = False
             try:
                 async for events in self._store.watch(self.keys.root, self.revision):
-                    if epoch in {event.key for event in events if event.value is None}:
-                        raise contract.CompactedError("the store was emptied")
+                    self._check_not_emptied(events)
                     self._apply(events)
                 return
             except contract.CompactedError:
@@ -326,37 +327,76 @@ class Mirror:
                     raise
 
     async def _load(self) -> None:
+        async with AsyncExitStack() as cleanup:
+            revision, changes = await self._load_pages(cleanup)
+            # The pages were read at different revisions. Only a watch from the first page's revision misses nothing.
+            self.revision = revision
+            # Only a healthy server leads. It may have to catch up on hours, so no calendar may be out of date.
+            self._progress = "complex schedules and large calendars are still being compiled"
+            await self.compiler.pending_calendars.wait()
+            await self.compiler.pending_jobs.wait()
+            if changes is not None:
+                await self._apply_collected(changes)
+            self._progress = ""
+            self.healthy = True
+            self._wake_waiters()
+            self.loaded.set()
+
+    async def _load_pages(self, cleanup: AsyncExitStack) -> tuple[int, ChangeCollector | None]:
+        """Read all records. Return the first page's revision, and for a large store also the changes since then."""
         # The first load applies each page at once, because all pages together take more memory than their records.
         is_first = not self.loaded.is_set() and not any(self._tables.values())
         entries: dict[str, StoreEntry] = {}
-        first_revision: int | None = None
+        changed: list[StoreEntry] = []
+        revision: int | None = None
+        collector = None
         for kind in self._tables:
             async for page in contract.list_pages(self._store, self.keys.root + kind, page_size=_RECORDS_PER_PAGE):
-                first_revision = page.revision if first_revision is None else first_revision
+                revision = page.revision if revision is None else revision
+                if page.more and collector is None:
+                    self._progress = _LOADING_MESSAGE
+                    collector = ChangeCollector(self._store, self.keys.root, revision)
+                    cleanup.push_async_callback(collector.aclose)
                 if is_first:
-                    self._apply(page.entries)
-                    if page.more:
-                        self._progress = "the jobs are still being loaded from the store"
+                    self._apply_to_tables(page.entries)
                     await asyncio.sleep(0)
                 else:
                     entries |= {entry.key: entry for entry in page.entries}
+                    changed += filter(self._may_have_changed, page.entries)
         if is_first:
             self.unadopted = dict.fromkeys([*self.unadopted])  # It has held every job, and a dict never shrinks.
         else:
-            self._reload(entries, first_revision or 0)
-        # The pages were read at different revisions. Only a watch from the first page's revision misses nothing.
-        self.revision = first_revision or 0
-        # Only a healthy server leads. It may have to catch up on hours, so none of its calendars may be out of date.
-        self._progress = "complex schedules and large calendars are still being compiled"
-        await self.compiler.pending_calendars.wait()
-        await self.compiler.pending_jobs.wait()
-        self._progress = ""
-        self.healthy = True
-        self._wake_waiters()
-        self.loaded.set()
+            self._reload(entries, changed, revision or 0)
+        return revision or 0, collector
 
-    def _reload(self, entries: Mapping[str, StoreEntry], revision: int) -> None:
-        """Replace all records by these entries. Raises StoreUnavailableError if the store was emptied."""
+    async def _apply_collected(self, changes: ChangeCollector) -> None:
+        """Apply the changes that were made during the load. Raises CompactedError or StoreUnavailableError."""
+        self._progress = _LOADING_MESSAGE
+        while True:
+            events = changes.take(_RECORDS_PER_PAGE)
+            self._check_not_emptied(events)
+            self._apply_to_tables(events)
+            if len(events) < _RECORDS_PER_PAGE:
+                self.revision = changes.revision
+                return
+            await asyncio.sleep(0)
+
+    def _check_not_emptied(self, events: Sequence[StoreEvent]) -> None:
+        if self.keys.epoch() in {event.key for event in events if event.value is None}:
+            raise contract.CompactedError("the store was emptied")
+
+    def _may_have_changed(self, entry: StoreEntry) -> bool:
+        """Return false for a job or a state that the mirror already has. A reload applies its records all at once,
+        which would block the server for a minute with a million jobs."""
+        kind, name, _ = self.keys.split(entry.key)
+        known = self._tables[kind].get(name) if kind in ("jobs", "states") else None
+        if known is None or known.revision != entry.revision:
+            return True
+        return known.value != _decode_record(self.keys.kinds[kind], entry.key, entry.value)
+
+    def _reload(self, entries: Mapping[str, StoreEntry], changed: Sequence[StoreEntry], revision: int) -> None:
+        """Replace all records by these entries, of which only the `changed` ones may be new. Raises
+        StoreUnavailableError if the store was emptied."""
         if self.loaded.is_set():
             emptied = self.epoch is not None and self.keys.epoch() not in entries
             if emptied and not self._emptied:
@@ -367,7 +407,7 @@ class Mirror:
             self._detect_rollback(entries)
             self.reload_count += 1
         mirrored = (self.keys.kinds[name].key(id) for name, table in self._tables.items() for id in table)
-        self._apply([*(StoreEvent(key, None, revision) for key in mirrored if key not in entries), *entries.values()])
+        self._apply([*(StoreEvent(key, None, revision) for key in mirrored if key not in entries), *changed])
 
     def _detect_rollback(self, entries: Mapping[str, StoreEntry]) -> None:
         """Remember what the store has lost, if it was restored to an older state."""
@@ -395,10 +435,15 @@ class Mirror:
         self.rollback = lost or self.rollback
 
     def _apply(self, events: Sequence[StoreEvent | StoreEntry]) -> None:
+        if events and self.loaded.is_set():  # Until then, records with older revisions are missing.
+            self.revision = max(self.revision, events[-1].revision)
+        self._apply_to_tables(events)
+        self._wake_waiters()
+
+    def _apply_to_tables(self, events: Sequence[StoreEvent | StoreEntry]) -> None:
+        """Apply events and notify the listeners, without advancing `revision`."""
         changes = [change for event in events for change in self._apply_event(event)]
         if events:
-            if self.loaded.is_set():  # Until then, records with older revisions are missing.
-                self.revision = max(self.revision, events[-1].revision)
             self.last_change = time.time_ns()
         if changes:
             changed = {change.kind for change in changes}
@@ -409,7 +454,6 @@ class Mirror:
                     listener(changes)
                 elif not kinds.isdisjoint(changed):
                     listener([change for change in changes if change.kind in kinds])
-        self._wake_waiters()
 
     def _wake_waiters(self) -> None:
         if self._waiters:
