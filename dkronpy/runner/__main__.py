@@ -33,8 +33,8 @@ log = logging.getLogger(__name__)
 _READY_MARKER: Final = "serves"
 _MAX_LOG_BYTES: Final = 1 << 20  # A longer log is emptied at the start.
 _OBJECTS_PER_COLLECTION: Final = 5000
-"""With Python 3.11's 700, a busy runner scans its calls in flight again and again. With far more, the buffers of failed
-calls would stay in memory for long."""
+"""At Python 3.11's default of 700, the garbage collector keeps rescanning a busy runner's calls. A much higher value
+would keep the buffers of failed calls in memory for too long."""
 
 
 class _RunnerLoop(IsolatedThreadsMixin, asyncio.SelectorEventLoop):

@@ -34,7 +34,8 @@ class JobStatus(StrEnum):
 
 class AdoptionProgress(msgspec.Struct, frozen=True, gc=False):
     """The leader's progress in switching to the job's revisions up to `since`. It must first decide the fires of the
-    older revisions, and has done so up to `decided`. A newer revision from before that time waits its turn."""
+    older revisions, and has done so up to `decided`. Newer revisions join this adoption, unless one of them dates
+    from `decided` or earlier."""
 
     since: TimeNs
     decided: TimeNs

@@ -1,7 +1,7 @@
 """Collects a store's changes while it is listed page by page.
 
 A watch that started after the listing could come too late, because a store only keeps its recent changes. Listing a
-million jobs takes minutes, and a busy store may keep only seconds."""
+million jobs takes minutes, and a busy store may keep its changes for only seconds."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ from dkronpy.util.tasks import cancel_and_wait
 
 
 class ChangeCollector:
-    """Keeps the newest change of each key under `prefix` after `revision`, until `aclose` or the change `is_last`."""
+    """Keeps the newest change of each key under `prefix` after `revision`. It stops when it is closed, or after the
+    change for which `is_last` returns true."""
 
     def __init__(
         self, store: Store, prefix: str, revision: int, is_last: Callable[[StoreEvent], bool] = lambda _: False

@@ -34,6 +34,7 @@ POLL_INTERVAL_NS: Final = 30 * MILLISECOND
 """How often the leader looks for room while it holds fires back."""
 MAX_EDIT_TURNS: Final = 100
 EDIT_TURNS_PER_SECOND: Final = 4
+"""`Load.edit_turns` grows at this rate, up to `MAX_EDIT_TURNS`."""
 BEHIND_AFTER_NS: Final = SECOND
 OVERLOADED_AFTER_NS: Final = 5 * SECOND
 _AVERAGING_NS: Final = 10 * SECOND

@@ -153,7 +153,7 @@ class JobDefinitions:
 
     def edits_to_adopt(self, name: str) -> list[Edit]:
         """Return the edits to adopt next. These are all that apply, unless an adoption has already decided fires after
-        an edit that it did not know. That adoption then ends with the edits that it began with."""
+        an edit that it had not seen. That adoption then finishes with its original edits."""
         edits = self.backlogs[name].edits
         adoption = self.state(name).adopting
         if adoption is not None and any(adoption.since < edit.since <= adoption.decided for edit in edits):

@@ -88,8 +88,8 @@ class LanedTimeline(FireTimeline):
         return False
 
     def sort_urgent_parents(self, now: TimeNs, parents: Iterable[str], is_urgent: Callable[[Job], bool]) -> None:
-        """Move the due fires of those `parents` to their lanes on which urgent jobs depend. Nothing in their own
-        definitions sets them apart from the bulk of a burst. The search is made once for each burst."""
+        """Find the `parents` that urgent jobs depend on, and move their due fires to the lanes. Nothing in their own
+        definitions sets them apart from the bulk of a burst. The search runs once per burst."""
         if (unsorted := self.find_due(now)) is None or unsorted[0] <= self._parents_sorted_until:
             return
         self._parents_sorted_until = now
