@@ -188,9 +188,10 @@ class World:
 
     def pause(self, on: bool) -> None:
         old = self.store.pause
-        if on:
-            self.store.pause = Pause(self.now)
-        elif old is not None:
+        is_paused = old is not None and old.is_active
+        if on and not is_paused:
+            self.store.pause = Pause(self.now).following(old)
+        elif is_paused and not on:
             self.store.pause = msgspec.structs.replace(old, until=self.now)
         if self.scheduler is not None:
             self.scheduler.pause = self.store.pause

@@ -104,9 +104,9 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
         verdict = FireVerdict.SKIPPED if first.state is ExecutionState.SKIPPED else FireVerdict.MISSED
         because = _describe_reason(first, job, show)
         more = advice_for_reason(first.reason)
-        if first.reason == Reason.PAUSED and pause is not None and pause.covers(first.fire):
-            because = explain_pause(pause)
-            more = advice_for_reason(first.reason if pause.is_active else "")
+        if first.reason == Reason.PAUSED and pause is not None and (covering := pause.find(first.fire)):
+            because = explain_pause(covering)
+            more = advice_for_reason(first.reason if covering.is_active else "")
         if first.count > 1:
             more = f"The same is true of all {first.count} scheduled runs until {show(first.last)}. {more}"
         return VerdictText(verdict, f"it did not run, because {because}", more)

@@ -19,6 +19,7 @@ from dkronpy.core.values.units import TimeNs
 
 MAX_SLOTS: Final = 100_000
 """The most runs that a concurrency group can allow at once."""
+MAX_EARLIER_PAUSES: Final = 20
 
 
 class Sweep(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -60,6 +61,15 @@ class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     by: str = ""
     restored: bool = False
     """Whether a backup was restored with this pause. It then also covers the time before `since`."""
+    earlier: tuple[Pause, ...] = ()
+    """The last pauses before this one, oldest first. A cluster that is behind may not have decided their fires yet."""
+
+    def following(self, previous: Pause | None) -> Pause:
+        """Return this pause as the successor of one that has ended."""
+        if previous is None:
+            return self
+        earlier = (*previous.earlier, msgspec.structs.replace(previous, earlier=()))
+        return msgspec.structs.replace(self, earlier=earlier[-MAX_EARLIER_PAUSES:])
 
     @property
     def is_active(self) -> bool:
@@ -67,7 +77,13 @@ class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def covers(self, time: TimeNs) -> bool:
         """Return whether a fire at this time is skipped."""
-        return (self.restored or self.since < time) and (not self.until or time <= self.until)
+        return self.find(time) is not None
+
+    def find(self, time: TimeNs) -> Pause | None:
+        """Return the pause that skips a fire at this time, which may be this one or an earlier one."""
+        if self.restored or self.since < time:
+            return self if not self.until or time <= self.until else None
+        return next((pause for pause in self.earlier if pause.covers(time)), None)
 
     @property
     def is_trial_restore(self) -> bool:

@@ -160,7 +160,7 @@ class OutcomeCheck:
         first = run.first
         now = first.fire if first.count > 1 else run.decided
         pauses = [recording.pause_at(now), recording.pause_at(now - MAX_EDIT_DELAY_NS), recording.pause_at(run.decided)]
-        if first.reason == Reason.PAUSED and not first.attempt:  # the store only keeps the newest pause
+        if first.reason == Reason.PAUSED and not first.attempt:  # the store only keeps the newest pauses
             pauses = [Pause(first.fire - 1), Pause(now, restored=True)]
         elif pauses[0] is not None and now - pauses[0].since <= MAX_EDIT_DELAY_NS:
             pauses.append(None)

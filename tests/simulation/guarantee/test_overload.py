@@ -328,6 +328,29 @@ def test_fires_that_are_given_up_together_end_at_a_pause_or_a_blackout() -> None
     check_all(world)
 
 
+@pytest.mark.parametrize("window", [10, 600])
+@pytest.mark.parametrize("changes_leader", [False, True])
+def test_a_second_pause_does_not_release_the_waiting_fires_of_the_first(window: int, changes_leader: bool) -> None:
+    world = SlowWorld(1)
+    world.starts["n1"] = 1
+    world.take_lead()
+    add_crowd(world, 60)
+    for job in [*world.store.jobs.values()]:
+        world.put(replace(job, catchup=Catchup(window * SECOND, CatchupPolicy.ALL)))
+    world.advance(20 * SECOND)
+    for on in [True, False] * 3:
+        world.pause(on)
+        world.advance(2 * SECOND)
+    if changes_leader:
+        world.crash()
+        world.advance(40 * SECOND)
+        world.take_lead()
+    world.advance(15 * SECOND)
+    world.finish()
+    assert sum(record.count for record in world.history.values() if record.reason == Reason.PAUSED) == 6 * 60
+    check_all(world)
+
+
 def test_a_job_that_expires_during_an_overload_misses_no_later_fire() -> None:
     world = SlowWorld(1)
     world.starts["n1"] = 1

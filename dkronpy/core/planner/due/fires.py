@@ -7,7 +7,7 @@ The cursor also stands still while an edit waits to be adopted. Meanwhile, fires
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache, partial
@@ -181,7 +181,9 @@ class _Turns:
         early = early_fires(scheduler.state(job.name))
         overdue = self._due_after(job, schedule, fire)
         if gives_up and not (early and early[-1] > fire):
-            fires += self._until_obstacle(job, fire, overdue[:-1])
+            # Taking all fires before the next pause or exclusion is much faster than deciding each one.
+            end = scheduler.exclusions.unobstructed_until(job, fire, scheduler.pause)
+            fires += overdue[:-1][: bisect_right(overdue, end)]
         for later in overdue[len(fires) - 1 :]:
             if early and contains_fire(early, later):
                 break
@@ -196,14 +198,6 @@ class _Turns:
                 return [_for_fires(first, fires), decision], [*fires, later]
             fires.append(later)
         return [_for_fires(first, fires)], fires
-
-    def _until_obstacle(self, job: Job, fire: TimeNs, later: list[TimeNs]) -> list[TimeNs]:
-        """Return the `later` fires before the next pause or exclusion, which is much faster than deciding each one.
-        `fire` must be neither paused nor excluded."""
-        if (pause := self.scheduler.pause) is not None and pause.since >= fire:
-            later = later[: bisect_right(later, pause.since)]
-        change = self.scheduler.exclusions.next_change(job, fire)
-        return later if change is None else later[: bisect_left(later, change)]
 
     def _due_after(self, job: Job, schedule: Schedule, fire: TimeNs) -> list[TimeNs]:
         """Return the job's due fires after this one, as far as one record can hold them."""

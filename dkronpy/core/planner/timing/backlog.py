@@ -19,7 +19,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Pause
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.planner.step import Decision
-from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire, early_fires
+from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire, early_fires, last_time_before_pause
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
@@ -228,17 +228,11 @@ def _end_of_reason(
     span: BacklogSpan, decision: Decision, now: TimeNs, pause: Pause | None, exclusions: Exclusions
 ) -> TimeNs:
     """Return a time up to which this fire's reason applies to all later fires, too."""
-    end = span.until
-    if decision.reason is Reason.PAUSED:
-        return min(end, pause.until) if pause is not None and pause.until else end
-    if pause is not None and pause.since >= decision.fire:
-        end = min(end, pause.since)
-    if decision.reason is Reason.EXCLUDED:
-        excluded = exclusions.find(decision.job, decision.fire)
-        return decision.fire if excluded is None else min(end, excluded.until - 1)
-    change = exclusions.next_change(decision.job, decision.fire)
-    if change is not None:
-        end = min(end, change - 1)
+    if pause is not None and (covering := pause.find(decision.fire)):
+        return min(span.until, covering.until or span.until)
+    if excluded := exclusions.find(decision.job, decision.fire):
+        return min(span.until, excluded.until - 1, last_time_before_pause(pause, decision.fire))
+    end = min(span.until, exclusions.unobstructed_until(decision.job, decision.fire, pause))
     if decision.reason is Reason.OUTSIDE_WINDOW:
         return min(end, now - span.job.catchup.window - 1)
     if decision.reason in (Reason.SUPERSEDED, Reason.NOT_WANTED):

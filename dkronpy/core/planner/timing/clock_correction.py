@@ -251,4 +251,5 @@ def correct_calendar(record: CalendarRecord, now: TimeNs) -> CalendarRecord:
 
 def correct_pause(pause: Pause, now: TimeNs) -> Pause:
     """Return the pause with a beginning or end that lies in the future moved to now."""
-    return replace(pause, since=min(pause.since, now), until=min(pause.until, now))
+    earlier = tuple(correct_pause(each, now) for each in pause.earlier)
+    return replace(pause, since=min(pause.since, now), until=min(pause.until, now), earlier=earlier)

@@ -23,6 +23,7 @@ from dkronpy.core.model.runs.explanation import describe_exclusion
 from dkronpy.core.planner.step import Decision
 from dkronpy.core.planner.timing.fires import next_fire, too_late_reason
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
+from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.calendar_events import CalendarEvents, parse_events
 from dkronpy.core.schedule.spans import RecurringSpans, SpanUnion, TimeSpans, fixed_spans, parse_days
 from dkronpy.core.schedule.zones import Zone, default_zone, zone_or_default
@@ -131,6 +132,11 @@ class Exclusions:
                 times.append(end)
         return min(times, default=None)
 
+    def unobstructed_until(self, job: Job, fire: TimeNs, pause: Pause | None) -> TimeNs:
+        """Return a time up to which no pause and no exclusion begins after this fire."""
+        change = self.next_change(job, fire)
+        return min(last_time_before_pause(pause, fire), END_OF_SCHEDULES_NS if change is None else change - 1)
+
     def next_fire(
         self, job: Job, schedule: Schedule, after: TimeNs, early: Sequence[TimeNs] = (), until: float = inf
     ) -> TimeNs | None:
@@ -191,6 +197,12 @@ class Exclusions:
                     break
                 end = revision.since + 1  # The previous revision still applies at this one's time.
             yield name, spans, end
+
+
+def last_time_before_pause(pause: Pause | None, fire: TimeNs) -> TimeNs:
+    """Return the time up to which no pause begins after this fire."""
+    pauses = () if pause is None else (*pause.earlier, pause)
+    return min((each.since for each in pauses if each.since >= fire), default=END_OF_SCHEDULES_NS)
 
 
 def calendar_spans(calendar: Calendar, timezone: str) -> tuple[TimeSpans, ...]:

@@ -293,7 +293,8 @@ def record_pause_skip(alerts: AlertState, state: JobState, job: Job, result: Exe
     """Return the job's state after fires that were skipped because the cluster is paused. Users expect such skips, so
     they only count for urgent jobs and for a job's last fire."""
     scheduler = alerts.scheduler
-    if scheduler.pause is None or scheduler.pause.restored or job.is_external:
+    pause = scheduler.pause
+    if pause is None or (pause.find(result.fire) or pause).restored or job.is_external:
         return state  # the fires ran outside this cluster
     if job.disabled or scheduler.exclusions.find(job, result.fire) is not None:
         return state  # the fires would not have run anyway

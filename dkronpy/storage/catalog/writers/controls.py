@@ -34,7 +34,7 @@ class ControlWriter(Writer):
         _, pause = await self._update(
             self._keys.pause,
             None,
-            lambda old: old if old and old.is_active else Pause(self._now(), 0, reason, by),
+            lambda old: old if old and old.is_active else Pause(self._now(), 0, reason, by).following(old),
             lambda _, __: self._audit(by, AuditAction.PAUSED, ObjectKind.SCHEDULING, detail=reason),
         )
         return pause
