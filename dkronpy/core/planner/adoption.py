@@ -16,8 +16,8 @@ from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
-from dkronpy.core.planner.step import Step
-from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS, decide_span, was_slow_to_count
+from dkronpy.core.planner.step import Decision, Step
+from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS, BacklogSpan, decide_span, was_slow_to_count
 from dkronpy.core.planner.timing.definitions import JobBacklog
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
@@ -25,58 +25,79 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 TRIAL_RETENTION_NS = 600 * SECOND
 """How long the result of a trial run can be read."""
+_MAX_DECISIONS_PER_PORTION = 20
 
 
 def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Decide past fires and adopt edits, job by job, while the step has room."""
     for name in [*islice(scheduler.newly_edited, step.max_changes)]:
-        if not _work_off_backlog(scheduler, step, name, now, may_postpone=True):
+        if not _adopt_unless_late(scheduler, step, name, now):
             return
         del scheduler.newly_edited[name]
     # Edited jobs come before a sweep, because the cursor stands still until they are adopted.
     for name in [*islice(scheduler.edited, step.max_changes), *islice(scheduler.backlogs, step.max_changes)]:
-        if not _work_off_backlog(scheduler, step, name, now, may_postpone=False):
+        if not _catch_up(scheduler, step, name, now):
             return
     if scheduler.cursor.sweeps and not scheduler.backlogs:
         step.cursor = scheduler.cursor = replace(scheduler.cursor, sweeps=())
 
 
-def _work_off_backlog(scheduler: SchedulerState, step: Step, name: str, now: TimeNs, *, may_postpone: bool) -> bool:
-    """Decide a job's past fires and adopt its edits. Return whether the step can go on with another job.
+def _adopt_unless_late(scheduler: SchedulerState, step: Step, name: str, now: TimeNs) -> bool:
+    """Adopt a job's new edits whatever the load is. Return whether the step can go on with another job.
 
-    With `may_postpone`, fires that are late already are left for later, so that they don't delay the edits of jobs that
-    are on time. Otherwise the cluster's load sets the pace, because catching up must not flood the nodes."""
-    load = scheduler.load
+    A job that is late already is left to `_catch_up`, so that it doesn't delay the edits of jobs that are on time."""
     while name in scheduler.backlogs and step.has_room(3):
         edits = scheduler.edits_to_adopt(name)
-        has_room = load.has_room_for_edits if edits else not load.busy
-        if not (has_room or may_postpone):
-            return False
-        spans = scheduler.backlog_spans(name, edits)
-        if not spans:
+        if not (spans := scheduler.backlog_spans(name, edits)):
             _adopt(scheduler, step, name, edits)
             break
         span = spans[0]
-        if may_postpone and span.has_fire_until(now - ON_TIME_TOLERANCE_NS) and not scheduler.is_urgent(span.job):
+        if span.has_fire_until(now - ON_TIME_TOLERANCE_NS) and not scheduler.is_urgent(span.job):
             break
-        limit = min(step.max_changes - step.changes - 1, 20)
-        decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit)
-        for decision in decisions:
-            if load.busy and edits and not may_postpone:
-                load.edit_turns -= 1
-            apply_decision(scheduler, step, decision, now)
-            if not step.has_room(3):  # A run on many nodes may fill the step.
-                position = decision.last or decision.fire
-                break
-        state = scheduler.state(name)
-        if edits:
-            state = replace(state, adopting=AdoptionProgress(edits[-1].since, position))
-        else:
-            state = replace(state, decided=position)
-        step.set_state(scheduler.states, name, state)
-        if decisions and was_slow_to_count(span, decisions[-1]):
+        if was_slow_to_count(span, _decide_portion(scheduler, step, name, span, edits, now)):
             return False
     return step.has_room(3)
+
+
+def _catch_up(scheduler: SchedulerState, step: Step, name: str, now: TimeNs) -> bool:
+    """Decide a job's past fires and adopt its edits. Return whether the step can go on with another job.
+
+    The cluster's load sets the pace, because catching up must not flood the nodes."""
+    load = scheduler.load
+    while name in scheduler.backlogs and step.has_room(3):
+        edits = scheduler.edits_to_adopt(name)
+        if load.busy and not (edits and load.has_room_for_edits):
+            return False
+        if not (spans := scheduler.backlog_spans(name, edits)):
+            _adopt(scheduler, step, name, edits)
+            break
+        decisions = _decide_portion(scheduler, step, name, spans[0], edits, now)
+        if edits:
+            load.use_edit_turns(len(decisions))
+        if was_slow_to_count(spans[0], decisions):
+            return False
+    return step.has_room(3)
+
+
+def _decide_portion(
+    scheduler: SchedulerState, step: Step, name: str, span: BacklogSpan, edits: Sequence[Edit], now: TimeNs
+) -> list[Decision]:
+    """Decide the span's oldest fires, record the progress in the job's state, and return the decisions."""
+    limit = min(step.max_changes - step.changes - 1, _MAX_DECISIONS_PER_PORTION)
+    decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit)
+    for count, decision in enumerate(decisions, 1):
+        apply_decision(scheduler, step, decision, now)
+        if not step.has_room(3):  # A run on many nodes may fill the step.
+            position = decision.last or decision.fire
+            del decisions[count:]
+            break
+    state = scheduler.state(name)
+    if edits:
+        state = replace(state, adopting=AdoptionProgress(edits[-1].since, position))
+    else:
+        state = replace(state, decided=position)
+    step.set_state(scheduler.states, name, state)
+    return decisions
 
 
 def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edit]) -> None:

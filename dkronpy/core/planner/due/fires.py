@@ -111,7 +111,7 @@ class _Turns:
             elif (fire := timeline.front(self._must_wait)) is None:
                 return self.held_by if self.is_sorted else None
             timeline.turns += 1
-            scheduler.load.edit_turns += 1
+            scheduler.load.add_edit_turn()
             self._take_turn(fire)
             timeline.sort_due(self.now, 1, scheduler.is_urgent)  # The job's next fire may be due, too.
             if scheduler.load.is_overloaded and self._has_completed_second(fire):

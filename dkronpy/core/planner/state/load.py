@@ -34,7 +34,7 @@ POLL_INTERVAL_NS: Final = 30 * MILLISECOND
 """How often the leader looks for room while it holds fires back."""
 MAX_EDIT_TURNS: Final = 100
 EDIT_TURNS_PER_SECOND: Final = 4
-"""`Load.edit_turns` grows at this rate, up to `MAX_EDIT_TURNS`."""
+"""`Load._edit_turns` grows at this rate, up to `MAX_EDIT_TURNS`."""
 BEHIND_AFTER_NS: Final = SECOND
 OVERLOADED_AFTER_NS: Final = 5 * SECOND
 _AVERAGING_NS: Final = 10 * SECOND
@@ -82,7 +82,7 @@ class Load:
         """Since when every step has left due fires undecided, or 0."""
         self.held_by: Bottleneck | None = None
         """Why the last step left due fires undecided although it had room for them."""
-        self.edit_turns = 0.0
+        self._edit_turns = 0.0
         """How many late fires of edited jobs may be decided although the cluster is busy. Time adds turns, and so does
         each fire that overtakes these jobs, so that an edit takes effect even if the cluster stays busy."""
         self._now: TimeNs = 0
@@ -106,7 +106,7 @@ class Load:
         """Find the congested parts, before a step is planned."""
         elapsed = now - self._now
         self._now = now
-        self.edit_turns = min(self.edit_turns + EDIT_TURNS_PER_SECOND * elapsed / SECOND, MAX_EDIT_TURNS)
+        self._edit_turns = min(self._edit_turns + EDIT_TURNS_PER_SECOND * elapsed / SECOND, MAX_EDIT_TURNS)
         if not self.since or elapsed > STALL_NS:
             self.since = 0
             self._recent_busy_time = 0
@@ -165,10 +165,19 @@ class Load:
         self.since = (self.since or self._now) if has_due_fires else 0
         self.held_by = held_by if has_due_fires else None
 
+    def add_edit_turn(self) -> None:
+        """Note that a due fire was decided, which may have overtaken edited jobs."""
+        self._edit_turns += 1
+
+    def use_edit_turns(self, count: int) -> None:
+        """Note that this many late fires of an edited job were decided."""
+        if self.busy:
+            self._edit_turns -= count
+
     @property
     def has_room_for_edits(self) -> bool:
         """Whether late fires of edited jobs may be decided."""
-        return not self.busy or self.edit_turns >= 1
+        return not self.busy or self._edit_turns >= 1
 
     @property
     def next_look(self) -> TimeNs:

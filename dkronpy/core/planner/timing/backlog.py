@@ -192,14 +192,14 @@ def decide_span(
             individual_until = end if decision.count == 1 else 0
         decisions.append(decision)
         position = decision.last or fire
-        if was_slow_to_count(span, decision):
+        if was_slow_to_count(span, decisions):
             break
     return decisions, position
 
 
-def was_slow_to_count(span: BacklogSpan, decision: Decision) -> bool:
-    """Return whether the decision's fires were counted one by one. The caller then stops, to keep planning fast."""
-    return decision.count > 1 and not span.schedule.has_fast_count
+def was_slow_to_count(span: BacklogSpan, decisions: Sequence[Decision]) -> bool:
+    """Return whether the last decision's fires were counted one by one. Callers then stop, to keep planning fast."""
+    return bool(decisions) and decisions[-1].count > 1 and not span.schedule.has_fast_count
 
 
 def _share_record(span: BacklogSpan, decision: Decision, end: TimeNs) -> Decision:

@@ -102,14 +102,14 @@ class JobDefinitions:
                 self.adopt(job)
                 yield
                 continue
-            timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at
+            timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at, job.spread
             key = timing, job.name <= cursor.job
             schedule, fire = firsts.get(key, _UNKNOWN)
             if schedule is None:
                 yield
                 if (schedule := _compile_or_log(job)) is None:
                     continue
-                fire = next_fire(job, schedule, cursor.decided_until(job.name))
+                fire = None if job.spread else next_fire(job, schedule, cursor.decided_until(job.name))
                 if not depends_on_job(job.schedule, job.hash):
                     if len(firsts) >= _MAX_SHARED_TIMINGS:
                         firsts.clear()

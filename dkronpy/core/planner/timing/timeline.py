@@ -16,7 +16,8 @@ from dkronpy.core.values.units import TimeNs
 MIN_BURST_FIRES: Final = 2000
 """This many fires with the same time are a burst."""
 MAX_SIMILAR_FIRES: Final = 200
-"""When a burst has grown by this many fires of similar jobs, further ones belong to its bulk."""
+"""When a burst has grown by this many fires of similar jobs, further ones belong to its bulk. That only
+affects the order in which due fires are found. Their lanes, which take longer to compute, decide which starts first."""
 
 Position = tuple[TimeNs, str]
 """A fire's time and job, by which fires are ordered."""
