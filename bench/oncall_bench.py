@@ -39,7 +39,7 @@ from dkronpy.core.values.units import SECOND, format_whole_seconds, parse_durati
 from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
 from dkronpy.features.alerts.watchdog.alarms import AlarmReconciler
 from dkronpy.features.alerts.watchdog.cluster_faults import absent_node_faults, channel_delivery_faults
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from tests.simulation.features.test_notifications import Watched  # earlier commits have it only there
 from tests.simulation.world import SimulatedNode
 from tests.support.agents.host import health_checks

@@ -11,8 +11,8 @@ from dkronpy.features.alerts.messages.owners import find_mail_server_channel
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import RecordKind
-from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.resources import ClusterResources
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.secrets import JobSecretWriter, SecretCipher
 from dkronpy.storage.store.contract import Store
 

@@ -16,7 +16,7 @@ from dkronpy.cluster.election.leadership import Leadership, RunnableTerm
 from dkronpy.cluster.election.raft import TICK_INTERVAL_SECONDS
 from dkronpy.core.model.nodes.member import Member, MemberStatus, Peer
 from dkronpy.core.model.records import Epoch
-from dkronpy.storage.catalog.mirror import RecordChange, Versioned
+from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.util.tasks import start_critical_task
 
 

@@ -35,7 +35,7 @@ from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.core.model.records import Epoch
 from dkronpy.features.feature import FeatureHost
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 
 
 class Server:

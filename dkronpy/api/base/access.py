@@ -21,7 +21,8 @@ from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.chains import find_blocking_ancestors, get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange, Versioned
 
 # ---- What a request may do: the caller's roles, and what each route needs.
 #

@@ -32,8 +32,9 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.resources import ClusterResources
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.history.contract import History
 
 # ---- The parts of the agent that the API uses.

@@ -19,7 +19,8 @@ from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.util.time_slices import cooperatively
 
 MAX_CACHED_JOBS: Final = 20_000

@@ -18,7 +18,7 @@ from dkronpy.api.base.responses import invalid, parse_field
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.fields import MAX_TEXT_CHARS, check_name
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 
 _Value = TypeVar("_Value")
 

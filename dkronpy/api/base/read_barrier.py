@@ -13,7 +13,8 @@ from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.history.contract import History, HistoryError
 
 log = logging.getLogger(__name__)

@@ -26,7 +26,7 @@ from dkronpy.core.planner.counters import usual_duration
 from dkronpy.core.values.document import writable_fields
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DurationNs, TimeNs
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.history.contract import StoredOutput
 
 # ---- The types of fields. A type with a `title` gets a named schema in openapi.yaml.

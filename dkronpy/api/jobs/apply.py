@@ -42,7 +42,7 @@ from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.document import diff_documents
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.chains import get_job_definition
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError, OwnedByDirectoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.time_slices import cooperatively

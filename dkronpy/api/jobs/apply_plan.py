@@ -17,7 +17,8 @@ from dkronpy.core.model.requests import ApplyRequest
 from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.fields import SpecError, check_name
 from dkronpy.core.values.scalars import scalar_text
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.renames import was_renamed
 from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively

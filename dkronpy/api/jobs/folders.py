@@ -23,7 +23,8 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.storage.catalog.chains import find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.util.time_slices import cooperatively
 
 # ---- Sorts jobs into folders: by their name's prefix, owner, tags, concurrency groups, calendars or metadata.

@@ -39,7 +39,7 @@ from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.fields import SpecError, check_name
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.jobs import JobWriteResult, parent_errors
 from dkronpy.util.time_slices import cooperatively
 

@@ -48,7 +48,8 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import scalar_text
 from dkronpy.core.values.units import TimeNs, parse_bytes
 from dkronpy.storage.catalog.job_names import renamed_job_hint
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, inherit_shadow
 from dkronpy.storage.catalog.writing import JobError
 

@@ -34,7 +34,7 @@ from dkronpy.core.values.fields import CHOICE, SpecError, Time, parse_document
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import check_startable
 from dkronpy.storage.history.contract import ExecutionQuery
 

@@ -26,7 +26,7 @@ from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.job_names import find_new_name
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.history.contract import HistoryError, StoredOutput
 
 log = logging.getLogger(__name__)

@@ -15,7 +15,8 @@ from typing import Final
 from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Epoch
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror, Versioned
+from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store.contract import Delete, Guard, Put, Store, StoreError, split_into_commits
 
 log = logging.getLogger(__name__)

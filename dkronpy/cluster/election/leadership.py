@@ -24,7 +24,8 @@ from dkronpy.cluster.election.election import Election
 from dkronpy.cluster.election.raft import TICK_INTERVAL_SECONDS, Raft
 from dkronpy.core.model.records import Epoch, Lease
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.storage.catalog.writing import guard_unchanged
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Guard, Put, Store, StoreConflictError, StoreError

@@ -25,7 +25,7 @@ from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs, format_whole_seconds
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, StoreConflictError, StoreError

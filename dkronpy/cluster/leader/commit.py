@@ -13,7 +13,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Epoch, RunRecord
 from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import CursorMove, Delete, Guard, Operation, Put, Store
 from dkronpy.util.backoff import Backoff

@@ -37,7 +37,7 @@ from dkronpy.core.planner.step import PendingDispatch, Step
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.runner.spool import SEGMENT_BYTES
-from dkronpy.storage.catalog.mirror import RecordChange, Versioned
+from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import start_critical_task, wait_for_event
 

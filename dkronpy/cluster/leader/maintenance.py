@@ -20,7 +20,8 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.retention import JobRetention, retention_overrides
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.values.units import HOUR, UNLIMITED_AGE_OR_SIZE, DurationNs, TimeNs
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.history.contract import AuditLog, History, HistoryError, OutputLimit, RetentionPolicy
 from dkronpy.storage.store.contract import Delete, Guard, Store, StoreConflictError, StoreError
 from dkronpy.util.logs import FirstFailureLogger

@@ -28,7 +28,7 @@ from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import JobError, guard_unchanged
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, StoreConflictError, StoreError, list_all

@@ -21,7 +21,8 @@ from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.storage.history.contract import History
 from dkronpy.storage.store.contract import Store
 

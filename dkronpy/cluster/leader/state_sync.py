@@ -20,7 +20,8 @@ from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.state.state_table import StateTable
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.util.time_slices import cooperatively
 
 WATCH_GAP_MESSAGE: Final = "the watch of the store was interrupted for so long that edits are missing"

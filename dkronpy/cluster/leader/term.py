@@ -19,7 +19,7 @@ from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.records import Epoch
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.util.tasks import start_critical_task
 
 _COLLECTION_DELAY_SECONDS = 1.0

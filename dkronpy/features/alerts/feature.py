@@ -33,7 +33,7 @@ from dkronpy.features.alerts.watchdog.cluster_faults import cluster_checks
 from dkronpy.features.alerts.watchdog.health_poller import HealthPoller
 from dkronpy.features.alerts.watchdog.watchdog import Watchdog
 from dkronpy.features.feature import Feature, FeatureHost
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 
 
 class AlertsFeature(Feature):

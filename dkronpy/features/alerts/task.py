@@ -15,7 +15,7 @@ from dkronpy.features.alerts.routing.observer import AlertObserver
 from dkronpy.features.alerts.send_queue import SendFunction, SendQueue
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.outbox import DeliveryResult, Outbox
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 
 _WATCHED_KINDS: Final = frozenset({"roles", CHANNELS.name, ALARMS.name, SILENCES.name})
 

@@ -17,7 +17,7 @@ from dkronpy.features.migration.service import REFRESH_PATH, MigrationService, M
 from dkronpy.features.migration.store.comparisons import ComparisonStore
 from dkronpy.features.migration.store.migrations import MigrationWriteHooks, MigrationWriter
 from dkronpy.features.migration.takeover import DkronTakeover
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 
 
 class MigrationFeature(Feature):

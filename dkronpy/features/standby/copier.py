@@ -30,7 +30,8 @@ from dkronpy.features.standby.store import relative_key, replicated_kinds, repli
 from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import AnyKind, OnStandby
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writers.secrets import JobSecretWriter, SecretCipher
 from dkronpy.storage.catalog.writing import Writer, guard_unchanged

@@ -18,7 +18,8 @@ from dkronpy.features.standby.hold import PeerUpdates, StandbyHold
 from dkronpy.features.standby.kinds import PAIRING
 from dkronpy.features.standby.store import is_dormant, pairing_of
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.storage.catalog.writing import guard_unchanged
 from dkronpy.storage.store.contract import Put, StoreConflictError, StoreError
 

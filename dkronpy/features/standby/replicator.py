@@ -21,7 +21,7 @@ from dkronpy.features.standby.model import Pairing, SyncRequest, SyncResponse, m
 from dkronpy.features.standby.peer_client import PeerClusterClient
 from dkronpy.features.standby.store import PairingWriter, pairing_of
 from dkronpy.storage.catalog.catalog import Catalog
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.periodic import aligned_delay

@@ -20,7 +20,8 @@ from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, PairingStatu
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import AnyKind, OnStandby
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import WriteHooks, Writer, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Operation, Put, StoreError
 

@@ -9,7 +9,8 @@ from dkronpy.core.model.dependency import find_ancestors
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.chains import active_dependency, blocking_problem, find_broken_ancestors
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange
 
 
 def find_blocking_ancestors(mirror: Mirror, job: Job) -> frozenset[str]:

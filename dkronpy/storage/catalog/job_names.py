@@ -13,7 +13,8 @@ from dkronpy.core.model.names import is_numbered_variant, to_job_name
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.state.rename import follow_renames
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.storage.history.rules import is_deleted_until
 
 # ---- The names that imported jobs had in another scheduler, such as dsari.

@@ -6,31 +6,17 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, contextmanager, suppress
-from typing import Any, Final, Generic, TypeVar
+from collections.abc import Callable, Generator, Mapping, Sequence
+from contextlib import AsyncExitStack, contextmanager
+from typing import Final, TypeVar
 
 import msgspec
 
-from dkronpy.core.model.auth.credentials import Link, LinkSecret
-from dkronpy.core.model.cluster_zone import ClusterZone
-from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
-from dkronpy.core.model.references import Reference, find_references, may_have_references
-from dkronpy.core.model.runs.execution import Execution, execution_id
-from dkronpy.core.model.shared_values import with_shared_values
-from dkronpy.core.options import executors
-from dkronpy.core.planner.state.rename import Rename, RenameStage
-from dkronpy.core.planner.state.state_table import EncodedState, is_notable
-from dkronpy.core.schedule.zones import set_default_zone
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import rollback
-from dkronpy.storage.catalog.compiler import ScheduleCompiler
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
+from dkronpy.storage.catalog.tables import MirrorTables, RecordChange, decode_record
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.collector import ChangeCollector
 from dkronpy.storage.store.contract import Store, StoreEntry, StoreEvent
@@ -42,10 +28,7 @@ log = logging.getLogger(__name__)
 Id = TypeVar("Id")
 Record = TypeVar("Record")
 
-_NO_JOB: Final = Job(name="")
 _RECORDS_PER_PAGE: Final = 5000
-MAX_DECODED_STATES = 20_000
-"""With more jobs than this, the mirror encodes their states, unless they are notable."""
 
 _LOADING_MESSAGE: Final = "the jobs are still being loaded from the store"
 EMPTY_STORE_MESSAGE: Final = (
@@ -54,113 +37,16 @@ EMPTY_STORE_MESSAGE: Final = (
 )
 
 
-class Versioned(msgspec.Struct, Generic[Record], frozen=True, gc=False):
-    """A record and the store's revision of it."""
-
-    value: Record
-    revision: int
-
-
-class RecordChange(msgspec.Struct, frozen=True, gc=False):
-    """A change of a record. `kind`, `name` and `key` are the three parts of the record's key, such as "triggers", a job
-    name and a run id. Missing parts are empty. `old` and `new` are the values, or None for an absent record."""
-
-    kind: str
-    name: str
-    key: str
-    old: Any
-    new: Any
-
-
 Listener = Callable[[Sequence[RecordChange]], None]
 
 
-class ForeignValueError(Exception):
-    """A key of the keyspace has a value that no server writes: another program uses the keyspace."""
-
-
-def _decode_record(kind: RecordKind[Any, Record], key: str, value: bytes) -> Record:
-    try:
-        return kind.decode(value)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        fix = "if a Dkron 1 keeps its keys there, choose another keyspace"
-        raise ForeignValueError(f"{key} in the store is not dkronpy's ({error}): {fix}") from error
-
-
-class Mirror:
+class Mirror(MirrorTables):
     """The records of one keyspace. `run` keeps them up to date, and all other code only reads them."""
 
     def __init__(self, store: Store, keys: Keys) -> None:
+        super().__init__(keys)
         self._store = store
-        self.keys = keys
-        self._tables = {kind.name: dict[Any, Versioned[Any]]() for kind in keys.kinds.values() if kind.mirrored}
-        self.jobs = self.table(keys.job)
-        self.states = self.table(keys.state)
-        self.run_records = self.table(keys.run)
-        """The runs in flight, by job name and run id."""
-        self.triggers = self.table(keys.trigger)
-        """The requests to run a job, by job name and run id."""
-        self.host_reports = self.table(keys.host_report)
-        """The reports about external runs, by job name and the run's external id."""
-        self.pings = self.table(keys.ping)
-        self.kills = self.table(keys.kill)
-        self.clears = self.table(keys.clear)
-        self.imported = self.table(keys.imported)
-        self.backfills = self.table(keys.backfill)
-        """The newest backfill of each job that has had one."""
-        self.renames = self.table(keys.rename)
-        self.drains = self.table(keys.drain)
-        self.concurrency_groups = self.table(keys.concurrency_group)
-        self.calendars = self.table(keys.calendar)
-        self.secrets = self.table(keys.secret)
-        self.sessions = self.table(keys.session)
-        """The sessions of users, including expired sessions."""
-        self.users = self.table(keys.user)
-        self.roles = self.table(keys.role)
-        """The roles that are not built in."""
-        self.tokens = self.table(keys.token)
-        """The API tokens, including expired and revoked tokens."""
-        self.executors = self.table(keys.executor)
-        """The descriptions of the executors that plug-ins on the nodes provide."""
-        self.audit_events = self.table(keys.audit_event)
-        """The recent audit events by id. The ids sort by time."""
-
-        # Derived from the records above.
-        self.definitions: dict[str, Job] = {}
-        """The jobs without their revisions. A new leader can copy a million of these without blocking."""
-        self.executions: dict[str, dict[ExecutionKey, Versioned[Execution]]] = {}
-        """The executions of the runs that are still in the store, by job."""
-        self.dependents: dict[str, set[str]] = {}
-        """The names of each job's dependent jobs."""
-        self.hash_ids: dict[str, set[str]] = {}
-        """The names of the jobs that have each `hash_id`."""
-        self.processors: dict[str, set[str]] = {}
-        """The names of the jobs that use each processor."""
-        self.references: dict[Reference, set[str]] = {}
-        """The names of the jobs that refer to each calendar, channel, secret and so on."""
-        self.jobs_with_source = 0
-        """The number of jobs that were loaded from a directory."""
-        self.disabled: set[str] = set()
-        self.shadows: set[str] = set()
-        self.with_retention: dict[str, Versioned[Job]] = {}
-        """The jobs that have their own limits for the history."""
-        self.outages: set[str] = set()
-        """The names of the jobs that have failed and not recovered yet."""
-        self.notable_states: dict[str, JobState] = {}
-        """The states for which `is_notable` holds. Search these instead of `states`, which may have to be decoded."""
-        self.unadopted: dict[str, None] = {}
-        """The jobs whose definitions the leader doesn't schedule by yet, and the deleted jobs that have a state."""
-        self.newest_job_time: TimeNs = 0
-        """No job has a later `since`."""
-        self.open_renames: dict[str, Rename] = {}
-        """The renames that have not ended, by id."""
-        self.links: dict[str, dict[str, Versioned[Link]]] = {}
-        """Signed links, by job and id."""
-        self.compiler = ScheduleCompiler(self.definitions.values)
-
         self.revision = 0
-        self.last_job_deletion: TimeNs = 0
-        """The time of the newest deletion of a job that the watch has shown."""
         self.loaded = asyncio.Event()
         self.healthy = False
         """Whether the watch is connected. If so, the mirror lags behind the store only by the watch's delay; if not, it
@@ -180,52 +66,6 @@ class Mirror:
         self._listeners: list[tuple[Listener, frozenset[str]]] = []
         self._waiters: list[tuple[int, asyncio.Future[None]]] = []
 
-    def table(self, kind: RecordKind[Id, Record]) -> dict[Id, Versioned[Record]]:
-        """Return all records of a kind that is mirrored."""
-        return self._tables[kind.name]
-
-    def get(self, kind: RecordKind[Id, Record], id: Id) -> Versioned[Record] | None:
-        """Return a record of any kind that is mirrored."""
-        return self._tables[kind.name].get(id)
-
-    @property
-    def node_limits(self) -> dict[str, NodeLimits]:
-        """The restrictions on what each node may run, by node name. Unrestricted nodes are left out."""
-        return {node: record.value for node, record in self.table(self.keys.node_limits).items()}
-
-    @property
-    def past_renames(self) -> list[Rename]:
-        """The renames that have changed a job's name, oldest first."""
-        return sorted((stored.value for stored in self.renames.values() if stored.value.at), key=lambda one: one.at)
-
-    def renames_in(self, *stages: RenameStage) -> dict[str, Rename]:
-        return {id: rename for id, rename in self.open_renames.items() if rename.stage in stages}
-
-    @property
-    def cursor(self) -> Versioned[Cursor] | None:
-        return self.get(self.keys.cursor, None)
-
-    @property
-    def pause(self) -> Versioned[Pause] | None:
-        return self.get(self.keys.pause, None)
-
-    @property
-    def settings(self) -> Versioned[ClusterSettings] | None:
-        return self.get(self.keys.settings, None)
-
-    @property
-    def zone(self) -> ClusterZone | None:
-        """The cluster's time zone, or None until a leader has recorded it."""
-        return None if (stored := self.get(self.keys.zone, None)) is None else stored.value
-
-    @property
-    def link_secret(self) -> Versioned[LinkSecret] | None:
-        return self.get(self.keys.link_secret, None)
-
-    @property
-    def epoch(self) -> Versioned[Epoch] | None:
-        return self.get(self.keys.epoch, None)
-
     @property
     def fault(self) -> str | None:
         """A message for users that says why the mirror may be out of date, or None if it is current."""
@@ -241,13 +81,6 @@ class Mirror:
         with self.subscribed(lambda _: None if self.get(kind, id) else gone.set(), kind):
             if self.get(kind, id) is not None:
                 await gone.wait()
-
-    def in_flight(self) -> Iterator[Execution]:
-        """Yield every execution that has not ended."""
-        for runs in self.executions.values():
-            for execution in runs.values():
-                if not execution.value.state.is_final:
-                    yield execution.value
 
     def subscribe(self, listener: Listener, *kinds: AnyKind) -> Callable[[], None]:
         """Call `listener` with every later batch of changes, limited to `kinds` if any are given. Return a function
@@ -280,14 +113,7 @@ class Mirror:
     def renumber(self, revision_of: Callable[[str], int], revision: int) -> None:
         """Adopt new revisions after the store has moved to a copy that, at `revision`, has exactly this mirror's
         records. `revision_of` returns a key's revision in the copy. There is no reload, so listeners miss nothing."""
-        for name, table in self._tables.items():
-            key = self.keys.kinds[name].key
-            for id, record in table.items():
-                table[id] = msgspec.structs.replace(record, revision=revision_of(key(id)))
-        for (job, _), run in self.run_records.items():
-            self._set_executions(job, run, run)
-        for (job, id), link in self.table(self.keys.link).items():
-            self.links[job][id] = link
+        self._renumber_records(revision_of)
         self.revision = revision
         self._renumbered = True
         self._wake_waiters()
@@ -392,7 +218,7 @@ class Mirror:
         known = self._tables[kind].get(name) if kind in ("jobs", "states") else None
         if known is None or known.revision != entry.revision:
             return True
-        return known.value != _decode_record(self.keys.kinds[kind], entry.key, entry.value)
+        return known.value != decode_record(self.keys.kinds[kind], entry.key, entry.value)
 
     def _reload(self, entries: Mapping[str, StoreEntry], changed: Sequence[StoreEntry], revision: int) -> None:
         """Replace all records by these entries, of which only the `changed` ones may be new. Raises
@@ -421,16 +247,16 @@ class Mirror:
             state = entries.get(keys.state(name))
             known = self.states.get(name)
             if state is not None and known is not None:
-                old = _decode_record(keys.state, state.key, state.value)
+                old = decode_record(keys.state, state.key, state.value)
                 if old.backfill != known.value.backfill:
                     current[keys.backfill(name)] = backfill.value
                     current[state.key] = msgspec.structs.replace(old, backfill=known.value.backfill)
         for name, notable in self.notable_states.items():
             if notable.early is not None and (state := entries.get(keys.state(name))) is not None:
-                stored = current.get(state.key) or _decode_record(keys.state, state.key, state.value)
+                stored = current.get(state.key) or decode_record(keys.state, state.key, state.value)
                 current[state.key] = msgspec.structs.replace(stored, early=notable.early)
         entry = entries.get(keys.cursor())
-        cursor = None if entry is None else _decode_record(keys.cursor, entry.key, entry.value)
+        cursor = None if entry is None else decode_record(keys.cursor, entry.key, entry.value)
         lost = rollback.detect_rollback(keys, self.cursor.value, cursor, current, entries, self.last_change)
         self.rollback = lost or self.rollback
 
@@ -462,157 +288,3 @@ class Mirror:
             for future in due:
                 if not future.done():
                     future.set_result(None)
-
-    def _apply_event(self, event: StoreEvent | StoreEntry) -> Sequence[RecordChange]:
-        kind_name, name, rest = self.keys.split(event.key)
-        kind: AnyKind | None = self.keys.kinds.get(kind_name)
-        if kind is None:
-            return ()
-        record: Any = None if event.value is None else _decode_record(kind, event.key, event.value)
-        match kind_name:
-            case "runs":
-                run = None if record is None else Versioned(record, event.revision)
-                return self._set_executions(name, _replace(self.run_records, (name, int(rest)), run), run)
-            case "states":
-                return self._set_state(name, record, event.revision)
-            case "jobs":
-                return self._set_job(name, record, event.revision)
-            case "edits" if record is not None:
-                return (self._note_edit(name, rest, record),)
-            case _ if not kind.mirrored:  # only passed on to the listeners
-                return () if record is None else (RecordChange(kind_name, name, rest, None, record),)
-            case _:
-                pass
-        new = None if record is None else Versioned(record, event.revision)
-        old = _replace(self._tables[kind_name], kind.id(name, rest), new)
-        before = None if old is None else old.value
-        match kind_name:
-            case "links":
-                _replace(self.links.setdefault(name, {}), rest, new)
-                if not self.links[name]:
-                    del self.links[name]
-            case "renames" if record is not None and record.stage is not RenameStage.ENDED:
-                self.open_renames[name] = record
-            case "renames":
-                self.open_renames.pop(name, None)
-            case "executors":
-                executors.register_from_cluster(name, record)
-            case "timezone":
-                set_default_zone(record)
-            case _:
-                pass
-        # The values count, too: after the store was restored, a revision may come again with another value.
-        return () if old == new else (RecordChange(kind_name, name, rest, before, record),)
-
-    def _set_job(self, name: str, job: Job | None, revision: int) -> Sequence[RecordChange]:
-        if job is None:
-            new = None
-            self.definitions.pop(name, None)
-        else:
-            job = with_shared_values(job)
-            name = job.name if job.name == name else name  # All tables share one string.
-            new = Versioned(job, revision)
-            self.definitions[name] = job
-            self.newest_job_time = max(self.newest_job_time, job.since)
-            self.compiler.update_job(job)
-        old = _replace(self.jobs, name, new)
-        _replace(self.with_retention, name, None if job is None or job.retention == _NO_JOB.retention else new)
-        before = None if old is None else old.value
-        self._index_job(name, before or _NO_JOB, job or _NO_JOB)
-        state = self.states.get(name)
-        self._index_adoption(name, job, None if state is None else state.value)
-        return () if old == new else (RecordChange("jobs", name, "", before, job),)
-
-    def _note_edit(self, name: str, key: str, edit: Edit) -> RecordChange:
-        """Return the change for an edit. The leader keeps its definition, so that is the mirror's own if possible."""
-        if edit.job is None:
-            self.last_job_deletion = max(self.last_job_deletion, edit.since)
-        elif (job := self.definitions.get(name)) is not None and job == edit.job:
-            edit = msgspec.structs.replace(edit, job=job)
-            name = job.name
-        return RecordChange("edits", name, key, None, edit)
-
-    def _set_state(self, name: str, state: JobState | None, revision: int) -> Sequence[RecordChange]:
-        job = self.definitions.get(name)
-        if job is not None and job.name == name:
-            name = job.name  # All tables share one string.
-        new: Any = None if state is None else Versioned(state, revision)
-        self.outages.discard(name)
-        if state is not None and is_notable(state):
-            self.notable_states[name] = state
-            if state.outage is not None and not state.outage.ended:
-                self.outages.add(name)
-        else:
-            self.notable_states.pop(name, None)
-            if state is not None and len(self.jobs) > MAX_DECODED_STATES:
-                with suppress(OverflowError):  # Such a state stays as it is.
-                    new = EncodedState.of(state, revision)
-        old = _replace(self.states, name, new)
-        before = None if old is None else old.value
-        self._index_adoption(name, job, state)
-        is_same = before == state and (old is None or old.revision == revision)
-        return () if is_same else (RecordChange("states", name, "", before, state),)
-
-    def _index_adoption(self, name: str, job: Job | None, state: JobState | None) -> None:
-        if (state is None) if job is None else job.since == (0 if state is None else state.adopted):
-            self.unadopted.pop(name, None)
-        else:
-            self.unadopted[name] = None
-
-    def _set_executions(
-        self, job: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None
-    ) -> list[RecordChange]:
-        """Replace the executions of one run. Return a change for each execution that differs."""
-        executions = self.executions.setdefault(job, {})
-        old: dict[ExecutionKey, Execution] = {}
-        for execution in () if before is None else before.value.executions:
-            key = execution.key
-            old[key] = executions.pop(key).value
-        changes: list[RecordChange] = []
-        if after is not None:
-            for execution in after.value.unpack():
-                key = execution.key
-                executions[key] = Versioned(execution, after.revision)
-                if (was := old.pop(key, None)) != execution:
-                    changes.append(RecordChange("runs", job, execution_id(*key[1:]), was, execution))
-        for key, was in old.items():
-            changes.append(RecordChange("runs", job, execution_id(*key[1:]), was, None))
-        if not executions:
-            del self.executions[job]
-        return changes
-
-    def _index_job(self, name: str, old: Job, new: Job) -> None:
-        """Bring what is derived from the jobs up to date. Most jobs are in none of the indexes."""
-        self.jobs_with_source += bool(new.source) - bool(old.source)
-        if old.disabled != new.disabled:
-            self.disabled ^= {name}
-        if old.shadow != new.shadow:
-            self.shadows ^= {name}
-        if old.parent_job != new.parent_job or old.depends_on != new.depends_on:
-            _update_index(self.dependents, name, {*old.parents}, {*new.parents})
-        if old.hash_id != new.hash_id:
-            _update_index(self.hash_ids, name, {old.hash_id} - {""}, {new.hash_id} - {""})
-        if old.processors or new.processors:
-            _update_index(self.processors, name, {*old.processors}, {*new.processors})
-        if may_have_references(old) or may_have_references(new):
-            _update_index(self.references, name, find_references(old), find_references(new))
-
-
-def _update_index(index: dict[Id, set[str]], job: str, before: set[Id], after: set[Id]) -> None:
-    """Move a job in an index from the keys `before` to the keys `after`."""
-    for key in before - after:
-        jobs = index[key]
-        jobs.discard(job)
-        if not jobs:
-            del index[key]
-    for key in after - before:
-        index.setdefault(key, set()).add(job)
-
-
-def _replace(table: dict[Id, Versioned[Record]], id: Id, new: Versioned[Record] | None) -> Versioned[Record] | None:
-    old = table.get(id)
-    if new is not None:
-        table[id] = new
-    elif old is not None:
-        del table[id]
-    return old

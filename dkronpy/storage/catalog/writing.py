@@ -23,7 +23,8 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.cascade import Cascade, Orphan
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
-from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror, Versioned
+from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 

@@ -12,7 +12,7 @@ from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.features.alerts.watchdog import overdue_fires
 from dkronpy.features.alerts.watchdog.overdue_fires import OverdueFireDetector
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.history.contract import ExecutionQuery, ExecutionSlice
 from tests.conftest import seeds
 from tests.simulation.world import SECOND, World

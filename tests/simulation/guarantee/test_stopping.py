@@ -13,7 +13,7 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import HOUR, SECOND
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 from tests.conftest import seeds
 from tests.simulation.core.test_declined_orders import ONE, Declining, with_job
 from tests.simulation.world import World

@@ -48,7 +48,8 @@ from dkronpy.features.migration.feature import MigrationFeature
 from dkronpy.features.standby.feature import StandbyFeature
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.audit import Archive
 from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.history.contract import History

@@ -24,7 +24,8 @@ from dkronpy.features.alerts.messages.writing import write_message
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 from tests.support.agents.host import health_checks
 from tests.support.storage.memory_history import MemoryHistory

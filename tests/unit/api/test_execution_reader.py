@@ -8,8 +8,9 @@ from hypothesis import strategies as st
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.history.contract import ExecutionQuery
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore

@@ -32,7 +32,8 @@ from dkronpy.features.alerts.state.silences import next_window, silent_until
 from dkronpy.features.alerts.store.silences import ActiveSilences, SilenceWriter, silences_of
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import resolve_job_name
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange
 
 
 class SilenceCache:

@@ -13,7 +13,7 @@ from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.mail import parse_addresses
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, Mail
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 
 

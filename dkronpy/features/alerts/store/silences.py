@@ -30,7 +30,8 @@ from dkronpy.features.alerts.state.silences import SilenceIndex, is_over, next_w
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError, LinkWriter
 from dkronpy.storage.catalog.writing import JobError, JobNotFoundError, NotBrokenError, Writer, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store

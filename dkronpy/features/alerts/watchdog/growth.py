@@ -21,7 +21,8 @@ from dkronpy.features.alerts.model.untagged import UNTAGGED_ALARM, SingleNodeJob
 from dkronpy.features.alerts.store.alarms import AlarmWriter
 from dkronpy.features.alerts.watchdog.alarms import WRITE_TIMEOUT_SECONDS
 from dkronpy.features.alerts.watchdog.cluster_faults import MAX_LISTED_DUPLICATE_JOBS
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.plain_text import join_names
 

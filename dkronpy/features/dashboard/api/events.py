@@ -28,7 +28,7 @@ from dkronpy.features.alerts.api.scope import AlertScope
 from dkronpy.features.dashboard.api.overview import OverviewSchema
 from dkronpy.storage.catalog.chains import find_affected_descendants
 from dkronpy.storage.catalog.job_names import is_of_deleted_job, resolve_job_name
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.time_slices import cooperatively

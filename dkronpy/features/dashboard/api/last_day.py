@@ -16,7 +16,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.rules import FAILED_STATES, is_deleted_until
 

@@ -21,7 +21,7 @@ from dkronpy.features.alerts.api.silences import SilenceCache, SilenceSchema, de
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.util.time_slices import cooperatively
 
 _SEVERITY_RANKS: Final = {

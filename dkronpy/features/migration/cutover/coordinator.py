@@ -30,7 +30,7 @@ from dkronpy.features.migration.store.migrations import (
 )
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.job_names import ancestors_of, state_of, unfinished_executions
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.store.contract import StoreError
 

@@ -25,7 +25,8 @@ from dkronpy.features.migration.kinds import MIGRATIONS
 from dkronpy.features.migration.model import migration as model
 from dkronpy.features.migration.store.comparisons import ComparisonStore
 from dkronpy.features.migration.store.migrations import migrating_jobs
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.logs import FirstFailureLogger

@@ -35,7 +35,8 @@ from dkronpy.features.migration.model.migration import (
 )
 from dkronpy.features.migration.store.migrations import get_migration, migrating_jobs
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writing import Writer, guard_unchanged
 from dkronpy.storage.history.contract import ExecutionQuery, History

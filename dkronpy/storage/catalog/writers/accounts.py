@@ -17,7 +17,8 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import RecordKind
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.catalog.writing import (
     HasDependentsError,
     JobError,

@@ -28,8 +28,9 @@ from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.fields import MAX_TEXT_CHARS
 from dkronpy.core.values.units import HOUR, SECOND, TimeNs
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.storage.catalog.writing import JobError, NotExternalError, Now, Writer, guard_unchanged
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 from dkronpy.storage.store.contract import Operation, Put, Store

@@ -25,7 +25,8 @@ from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.cascade import Cascade, plan_cascade
 from dkronpy.storage.catalog.job_names import ancestors_of, renamed_job_hint, state_of
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import Writer, check_startable, guard_unchanged, is_owned_by_directory
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, list_all, split_into_commits
 

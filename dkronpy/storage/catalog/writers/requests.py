@@ -26,7 +26,8 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, TimeNs
 from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import JobError, Now, Writer, check_startable, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 from dkronpy.util.plain_text import join_names

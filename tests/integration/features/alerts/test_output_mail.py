@@ -15,7 +15,7 @@ from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.output_mail import OutputMailer
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.history.contract import StoredOutput
 from tests.support.features.notifying import World, notification
 from tests.support.outside.mail_server import HOST, MailServer, mail_server

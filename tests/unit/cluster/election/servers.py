@@ -17,7 +17,8 @@ from dkronpy.cluster.election.leadership import Leadership
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.records import Epoch
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store.contract import StoreEntry
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 

@@ -13,7 +13,7 @@ from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store.contract import MAX_COMMIT_PARTS, CommitTooLargeError, Put
 from tests.support.storage.memory_store import MemoryStore
 

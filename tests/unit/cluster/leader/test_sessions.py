@@ -45,7 +45,8 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, SECOND
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.store.contract import Guard, Operation

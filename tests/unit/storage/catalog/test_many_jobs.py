@@ -17,7 +17,7 @@ from dkronpy.core.model.runs.statistics import ExecutionSummary, RunStatistics
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.state_table import EncodedState
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.store.contract import Delete, Put
 from tests.support.storage.memory_store import MemoryData
 from tests.unit.storage.catalog.server import JOB, KEYS, NOW, server
@@ -28,7 +28,7 @@ FAILING = replace(WORKING, status=JobStatus.FAILED)
 
 @pytest.fixture(autouse=True)
 def encode_all_states(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.storage.catalog.mirror.MAX_DECODED_STATES", 0)
+    monkeypatch.setattr("dkronpy.storage.catalog.tables.MAX_DECODED_STATES", 0)
 
 
 async def test_similar_jobs_and_their_edits_share_their_values() -> None:

@@ -9,7 +9,8 @@ import pytest
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.core.model.job import Job
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import ForeignValueError, Mirror
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import ForeignValueError
 from dkronpy.storage.store.contract import Put
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 from tests.support.virtual_time import run

@@ -12,7 +12,7 @@ from dkronpy.core.model.outage import DurationTrend, Flapping, NotificationReaso
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.messages.writing import build_payload, write_message
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, URL, World, failed, notification
 

@@ -13,7 +13,7 @@ from dkronpy.core.options.checks import CheckStatus
 from dkronpy.features.alerts.messages.details import NOTHING_TO_DO_ADVICE
 from dkronpy.features.alerts.messages.writing import build_payload, write_message
 from dkronpy.features.alerts.model.notification import NotificationSubject
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from tests.support.features.notifying import DAY, DUE, MINUTE, NOW, URL, World, failed, notification
 
 NEVER_STARTED = {"started": None, "exit_code": None}

@@ -17,7 +17,7 @@ from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
 from dkronpy.features.alerts.messages.faults import UnrepairedEnd, format_alarm_end
 from dkronpy.features.alerts.messages.message import Tone, as_text
 from dkronpy.features.alerts.model.notification import Alarm, NotificationSubject
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from tests.conftest import seeds
 from tests.support.agents.host import health_checks
 from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, World, failed, notification

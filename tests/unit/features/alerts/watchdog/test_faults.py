@@ -16,7 +16,7 @@ from dkronpy.features.alerts.watchdog.cluster_faults import (
     cluster_checks,
     overdue_fires_fault,
 )
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from tests.support.agents.host import fake_host
 
 NOW = 1_800_000_000 * 10**9

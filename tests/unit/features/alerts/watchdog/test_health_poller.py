@@ -25,7 +25,7 @@ from dkronpy.features.alerts.watchdog.health_poller import (
     truncate_faults,
 )
 from dkronpy.features.alerts.watchdog.watchdog import Watchdog
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from tests.support import virtual_time
 from tests.support.agents.host import fake_host
 

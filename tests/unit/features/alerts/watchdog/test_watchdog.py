@@ -13,7 +13,7 @@ import pytest
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.watchdog.watchdog import LEADER_IDLE_SECONDS, Watchdog
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.tables import Versioned
 from tests.support.agents.host import fake_host
 
 NOW = 1_800_000_000 * SECOND
