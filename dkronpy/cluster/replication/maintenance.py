@@ -32,8 +32,6 @@ log = logging.getLogger(__name__)
 
 REVISION_RETENTION_SECONDS: Final = 60.0
 """etcd keeps the changes of at least this many seconds, and at most twice as many. Watches resume from them."""
-RETENTION_SECONDS_PER_JOB: Final = 0.0003
-"""A large store keeps its changes longer, because a snapshot has to read all records at one revision."""
 LOW_SPACE_RETENTION_SECONDS: Final = 5.0
 SNAPSHOT_INTERVAL_NS: Final = HOUR
 RETRY_DELAY_SECONDS: Final = 5.0
@@ -84,8 +82,7 @@ class EtcdMaintenance:
         now = time.monotonic()
         self._revisions.append((now, state.revision))
         is_short_of_space = rules.is_short_of_space(state, self._quota)
-        usual = max(REVISION_RETENTION_SECONDS, RETENTION_SECONDS_PER_JOB * len(self._context.mirror.jobs))
-        retention = LOW_SPACE_RETENTION_SECONDS if is_short_of_space else usual
+        retention = LOW_SPACE_RETENTION_SECONDS if is_short_of_space else REVISION_RETENTION_SECONDS
         old = [revision for at, revision in self._revisions if at <= now - retention]
         if old and now - self._compacted_at >= retention and self._is_coordinator():
             await self._context.etcd.client.compact(old[-1])

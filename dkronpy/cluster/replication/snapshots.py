@@ -7,8 +7,8 @@ import fcntl
 import logging
 import mmap
 import shutil
-from collections.abc import AsyncGenerator, AsyncIterable, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import AsyncExitStack, aclosing
 from pathlib import Path
 from typing import Final
 
@@ -30,7 +30,7 @@ _REVISION_KEY_BYTES: Final = 17
 """The keys in etcd's file are revisions of this length. The key of a deletion is one byte longer."""
 
 
-async def write_store(directory: Path, pages: AsyncIterable[StoreRecords]) -> Path:
+async def write_store(directory: Path, pages: AsyncGenerator[Sequence[tuple[str, bytes | None]]]) -> Path:
     """Write an SQLite store to a temporary file in `directory`, and return its path. Raises StoreError and OSError."""
     temporary_file = directory / _TEMPORARY_FILE_NAME
     _delete(temporary_file)
@@ -39,8 +39,9 @@ async def write_store(directory: Path, pages: AsyncIterable[StoreRecords]) -> Pa
         store = SqliteStore(temporary_file)
         await store.open()
         try:
-            async for page in pages:
-                await write_all(store, page)
+            async with aclosing(pages):
+                async for page in pages:
+                    await write_all(store, page)
         finally:
             await store.close()
         undo.pop_all()

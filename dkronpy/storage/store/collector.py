@@ -6,6 +6,7 @@ million jobs takes minutes, and a busy store may keep its changes for only secon
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import AsyncGenerator, Callable
 from itertools import islice
 
@@ -23,17 +24,26 @@ class ChangeCollector:
         self.revision = revision
         """The revision up to which all changes are collected."""
         self._changes: dict[str, StoreEvent] = {}
+        self._last_revision = math.inf
         self._task = asyncio.create_task(self._collect(store, prefix, is_last))
 
     def take(self, limit: int | None = None) -> list[StoreEvent]:
         """Remove and return the oldest changes. Raises the watch's StoreError."""
-        if self._task.done():
+        if self._task.done() and not self._task.cancelled():
             self._task.result()
         return [self._changes.pop(key) for key in [*islice(self._changes, limit)]]
 
     async def wait_for_last(self) -> None:
         """Raises the watch's StoreError."""
         await self._task
+
+    async def stop_after(self, revision: int) -> None:
+        """Collect whole commits at least up to `revision`, which must have changed a key under the prefix. Raises the
+        watch's StoreError."""
+        self._last_revision = revision
+        if self.revision < revision:
+            await self._task
+        await self.aclose()
 
     async def aclose(self) -> None:
         await cancel_and_wait(self._task)
@@ -48,6 +58,8 @@ class ChangeCollector:
                     self.revision = event.revision
                     if is_last(event):
                         return
+                if self.revision >= self._last_revision:
+                    return
         finally:
             if isinstance(watch, AsyncGenerator):
                 await watch.aclose()

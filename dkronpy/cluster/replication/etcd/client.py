@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
+from contextlib import AsyncExitStack, aclosing
 from itertools import pairwise
 from typing import Final, TypeVar
 
@@ -11,6 +12,7 @@ from aetcd import rpc
 
 from dkronpy.cluster.replication.data_directory import EtcdMember
 from dkronpy.cluster.replication.rules import EtcdState
+from dkronpy.storage.store.collector import ChangeCollector
 from dkronpy.storage.store.contract import Store, StoreAccess, StoreUnavailableError
 from dkronpy.storage.store.etcd.endpoints import describe_error, raise_if_closed
 from dkronpy.storage.store.etcd.store import EtcdStore
@@ -150,15 +152,29 @@ class EtcdAdminClient:
         request = rpc.AlarmRequest(action=action, memberID=member_id, alarm=rpc.NOSPACE)
         return await self._call(lambda grpc: rpc.MaintenanceStub(grpc).Alarm(request, timeout=QUORUM_TIMEOUT_SECONDS))
 
-    async def read_pages(self) -> AsyncGenerator[list[tuple[str, bytes]]]:
-        """Yield all keys and values at one revision, page by page."""
+    async def read_pages(self) -> AsyncGenerator[list[tuple[str, bytes | None]]]:
+        """Yield all keys and values, and then what has changed meanwhile, with None for a deleted key. Together they
+        are the records at one revision. Raises StoreError.
+
+        The pages can't all be read at the first revision, because etcd may compact it within seconds."""
+        async with AsyncExitStack() as cleanup:
+            store = await self.open_store()
+            cleanup.push_async_callback(store.close)
+            revision = await self.linearizable_revision()
+            changes = await cleanup.enter_async_context(aclosing(ChangeCollector(store, "", revision)))
+            for first, end in pairwise(await self._find_page_bounds()):
+                page = await self._range(rpc.RangeRequest(key=first, range_end=end), FULL_SCAN_TIMEOUT_SECONDS)
+                revision = page.header.revision
+                yield [(pair.key.decode(), pair.value) for pair in page.kvs]
+            await changes.stop_after(revision)
+        while events := changes.take(_RECORDS_PER_PAGE):
+            yield [(event.key, event.value) for event in events]
+
+    async def _find_page_bounds(self) -> list[bytes]:
+        """Return the keys between which the pages lie. With only a limit, etcd would scan all later keys for each."""
         all_keys = rpc.RangeRequest(key=_UNBOUNDED_KEY, range_end=_UNBOUNDED_KEY, keys_only=True)
-        response = await self._range(all_keys, FULL_SCAN_TIMEOUT_SECONDS)
-        # Each request names the end of its range, because with only a limit etcd would scan all later keys.
-        for first, end in pairwise([*(pair.key for pair in response.kvs[::_RECORDS_PER_PAGE]), _UNBOUNDED_KEY]):
-            request = rpc.RangeRequest(key=first, range_end=end, revision=response.header.revision)
-            page = await self._range(request, FULL_SCAN_TIMEOUT_SECONDS)
-            yield [(pair.key.decode(), pair.value) for pair in page.kvs]
+        pairs = (await self._range(all_keys, FULL_SCAN_TIMEOUT_SECONDS)).kvs
+        return [_UNBOUNDED_KEY, *(pair.key for pair in pairs[_RECORDS_PER_PAGE::_RECORDS_PER_PAGE]), _UNBOUNDED_KEY]
 
     async def _range(self, request: rpc.RangeRequest, seconds: float = QUORUM_TIMEOUT_SECONDS) -> rpc.RangeResponse:
         return await self._call(lambda grpc: rpc.KVStub(grpc).Range(request, timeout=seconds, metadata=()))
