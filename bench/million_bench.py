@@ -1,6 +1,7 @@
 """One server with very many `http` jobs that have run: its start, its memory, its longest stall, and a takeover.
 
     python bench/million_bench.py [--jobs 1000000] [--spread] [--get /v1/overview /metrics]
+    python bench/million_bench.py [--jobs 1000000] [--spread] --cluster
 
 The jobs are written straight into the store, and their statistics into the history. Each has its own URL, and is due
 once a day at one of 720 minutes that are hours away. With `--spread`, each also has its own delay, so that no two
@@ -8,6 +9,9 @@ share their fires. One more job fires each second.
 
 For the takeover, the cluster's time zone is changed. The leader then drops its state and loads it from its mirror, as
 a follower does that has won an election.
+
+With `--cluster`, two more servers join the first, so that the jobs move to the embedded etcd. The program then takes a
+backup, and kills the leader and its etcd. A million jobs need about 16 GB of memory for this.
 """
 
 from __future__ import annotations
@@ -15,10 +19,16 @@ from __future__ import annotations
 import argparse
 import asyncio
 import math
+import os
+import signal
+import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from itertools import pairwise
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -26,7 +36,7 @@ from msgspec.structs import replace
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import Agent, cpu_seconds, free_port, spawn, wait_healthy
-from bench.cluster import limit_time
+from bench.cluster import limit_time, prepared
 from bench.usage import processes, proportional_mb
 from dkronpy.cluster.metrics.job_metrics import add_to_digest
 from dkronpy.cluster.replication.movable_store import write_all
@@ -144,16 +154,64 @@ def measure(server: Agent, calls: list[Call], paths: list[str]) -> None:
             print(f"GET {path}: {time.time() - begun:.1f} s, longest stall {stall:.2f} s", flush=True)
 
 
+@contextmanager
+def phase(what: str, calls: list[Call]) -> Generator[None]:
+    """Print how long the block took, and the longest time without a call of the job that fires each second."""
+    begun = time.time()
+    yield
+    ended = time.time()
+    until(lambda: calls[-1].at > ended, 300, "a run starts")
+    gap = max(later.at - earlier.at for earlier, later in pairwise(calls) if later.at > begun)
+    print(f"{what}: {ended - begun:.1f} s, longest gap between calls {gap:.1f} s", flush=True)
+
+
+def measure_cluster(options: argparse.Namespace, url: str, calls: list[Call]) -> None:
+    with prepared("own", options=["--etcd-quota=8GB", "--metrics-max-jobs=100", "--profile=lan"]) as (cluster, _):
+        first, *others = servers = cluster.servers
+        for server in servers:
+            server.options = [option for option in server.options if not option.startswith("--bootstrap")]
+        first.data.mkdir()
+        asyncio.run(fill(first.data, options.jobs, options.spread, url))
+        first.start([])
+        until(lambda: calls, 300, "a run starts")
+        with phase("growing to three servers", calls):
+            for server in others:
+                server.start([first.gossip_addr])
+            while not all(
+                sorted(server.store_members().values()) == ["follower", "follower", "leader"] and server.knows_leader()
+                for server in servers
+            ):
+                time.sleep(2)
+        for server in servers:
+            memory = f"{proportional_mb(server.pid):,.0f} MB, its etcd {proportional_mb(server.etcd_pid):,.0f} MB"
+            print(f"  {'the leader' if server.leads() else 'a follower'}: {memory}", flush=True)
+        with phase("backup", calls):
+            command = ["backup", str(first.folder / "backup"), f"--data-dir={first.data}"]
+            subprocess.run([sys.executable, "-m", "dkronpy", *command], check=True)
+        leader = cluster.wait_for_leader()
+        etcd = leader.etcd_pid
+        with phase("from kill -9 of the leader and its etcd to the next call", calls):
+            leader.signal(signal.SIGKILL)
+            os.kill(etcd, signal.SIGKILL)
+            later = time.time() + 0.5  # The leader's runner may still make a call.
+            until(lambda: calls[-1].at > later, 300, "a run starts")
+    print(f"{len(calls)} calls, {len(calls) - len({call.header('webhook-id') for call in calls})} of them twice")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--jobs", type=int, default=1_000_000)
     parser.add_argument("--spread", action="store_true")
+    parser.add_argument("--cluster", action="store_true")
     parser.add_argument("--get", nargs="+", default=[], metavar="PATH", help="also measure these requests")
     parser.add_argument("--limit", type=int, default=1800, help="seconds after which the program gives up")
     options = parser.parse_args()
     limit_time(options.limit)
     calls: list[Call] = []
     with tempfile.TemporaryDirectory(prefix="dkron-bench-") as folder, receiving(calls.append) as url:
+        if options.cluster:
+            measure_cluster(options, url, calls)
+            return
         data = Path(folder) / "data"
         data.mkdir()
         asyncio.run(fill(data, options.jobs, options.spread, url))
