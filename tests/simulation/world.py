@@ -39,6 +39,7 @@ from dkronpy.core.planner.timing.clock_correction import (
     with_revision,
 )
 from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.preparation import PreparedTimeline
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Alarm, Notification
 from dkronpy.features.alerts.model.silence import Silence
@@ -112,6 +113,7 @@ class World:
         self.scheduler: SchedulerState | None = None
         self.unseen: list[tuple[int, Callable[[SchedulerState], None]]] = []
         """Changes to the store that the leader's watch has not delivered yet, with the earliest time for that."""
+        self._last_takeover: tuple[dict[str, Job], Cursor] | None = None
         self.lag = 0
         """By how much (ns) the watch may lag."""
         self.clock_off = 0
@@ -255,7 +257,9 @@ class World:
             epoch=self.epoch,
             rng=self.rng,
             now=self.leader_now,
+            prepared=self._prepare_timeline(),
         )
+        self._last_takeover = dict(store.jobs), store.cursor or scheduler.cursor
         self.add_features(scheduler)
         scheduler.members = self.members()
         scheduler.drained = self.drained
@@ -264,6 +268,17 @@ class World:
             self._archive(execution)
         for node in self.nodes.values():
             self._attach(node)
+
+    def _prepare_timeline(self) -> PreparedTimeline | None:
+        """Every second leader was a follower, which has last updated its timeline at the previous takeover."""
+        if self._last_takeover is None or self.leaders % 2:
+            return None
+        jobs, cursor = self._last_takeover
+        prepared = PreparedTimeline()
+        list(prepared.update(jobs, cursor))
+        current = self.store.jobs
+        prepared.invalidate(name for name in jobs | current if jobs.get(name) is not current.get(name))
+        return prepared
 
     def add_features(self, scheduler: SchedulerState) -> None:
         store = self.store

@@ -25,6 +25,7 @@ from dkronpy.cluster.election import election
 from dkronpy.cluster.election.claims import ClaimPolicy
 from dkronpy.cluster.leader.failure_log import FailureLog
 from dkronpy.cluster.leader.resources import FireSuspension, LeaderResources
+from dkronpy.cluster.leader.succession import TimelineKeeper
 from dkronpy.cluster.leader.term import LeaderTerm
 from dkronpy.cluster.metrics.gauges import ClusterGauges
 from dkronpy.cluster.replication.history import history as replicated
@@ -76,6 +77,7 @@ class Server:
         """A feature sets this event if it has to wait for other servers before it is ready."""
         claims = ClaimPolicy(time.monotonic(), self._rng)
         self.candidacy = Candidacy(context, storage, self._why_cannot_lead, self._begin_term, claims)
+        self._timeline_keeper = TimelineKeeper(self.mirror, lambda: not self.candidacy.leadership.epoch)
         # Features, such as alerts, only reach the server through this object.
         host = FeatureHost(
             settings=context.settings,
@@ -201,6 +203,7 @@ class Server:
             suspected=context.gossip.suspected,
             tasks=[task for feature in self.features for task in feature.term_tasks],
             suspension=self._suspension,
+            take_timeline=self._timeline_keeper.take,
         )
         store = None if self.replication is None else self.replication.context.membership.store_id
         self._term = LeaderTerm(
@@ -271,4 +274,5 @@ class Server:
     def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:
         """Return the tasks that run until the server stops, whether it leads or not."""
         feature_tasks = [task for feature in self.features for task in feature.tasks]
-        return [*self._storage.background_tasks(), self._clock.run, self._zone.run, self._risks.run, *feature_tasks]
+        own_tasks = self._clock.run, self._zone.run, self._risks.run, self._timeline_keeper.run
+        return [*self._storage.background_tasks(), *own_tasks, *feature_tasks]

@@ -18,6 +18,7 @@ from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.timing.preparation import PreparedTimeline
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
@@ -123,3 +124,5 @@ class LeaderResources:
     tasks: Sequence[Callable[[TermContext], TermTask]] = ()
     """The factories of the features' tasks. They run before the first plan, and one may set the planner's observer."""
     suspension: FireSuspension = field(default_factory=FireSuspension)
+    take_timeline: Callable[[], PreparedTimeline | None] = lambda: None
+    """Hands over the timeline that this server has prepared as a follower, if any."""

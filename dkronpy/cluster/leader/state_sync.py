@@ -36,9 +36,13 @@ async def load_scheduler_state(resources: LeaderResources, epoch: int) -> Schedu
     reload_count = mirror.reload_count
     concurrent_changes = list[RecordChange]()
     content = take_snapshot(mirror, edits, now)
+    prepared = resources.take_timeline()
     if fires_suspended := bool(resources.suspension.reason):
         content = _without_fires(content)
-    scheduler = SchedulerState(content, epoch=epoch, rng=resources.rng, now=now, load_incrementally=True)
+        prepared = None
+    scheduler = SchedulerState(
+        content, epoch=epoch, rng=resources.rng, now=now, load_incrementally=True, prepared=prepared
+    )
     scheduler.compiling = mirror.compiler.pending_jobs
     if fires_suspended:
         scheduler.suspended_jobs = {name for name, job in mirror.jobs.items() if not job.value.disabled}

@@ -40,7 +40,7 @@ class LeaderTerm:
 
     def __post_init__(self) -> None:
         self.leader: Leader | None = None
-        """The current leader, or None while the scheduler state is loading."""
+        """The current leader, or None while the scheduler state is loading and after the term."""
         self.clocks = NodeClocks()
         self._correction = ClockCorrection(self._resources, self._epoch)
         self._stopping = False
@@ -69,6 +69,7 @@ class LeaderTerm:
                 await asyncio.sleep(0)
                 await self._lead()
         finally:
+            self.leader = None
             asyncio.get_running_loop().call_later(_COLLECTION_DELAY_SECONDS, gc.collect)
             self._resources.metrics.stopped_leading()
 

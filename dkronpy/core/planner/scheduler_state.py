@@ -32,6 +32,7 @@ from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.planner.timing.definitions import JobDefinitions
 from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.preparation import PreparedTimeline
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 EXTERNAL_RUN_RETENTION_NS = 120 * SECOND
@@ -59,8 +60,10 @@ class SchedulerState(JobDefinitions):
         rng: random.Random,
         now: TimeNs,
         load_incrementally: bool = False,
+        prepared: PreparedTimeline | None = None,
     ) -> None:
-        """With `load_incrementally`, the state can't be used until the caller has exhausted the iterator `loading`."""
+        """With `load_incrementally`, the state can't be used until the caller has exhausted the iterator `loading`.
+        A `prepared` timeline must know of all changes of jobs up to the snapshot."""
         super().__init__(snapshot.cursor, snapshot.states)
         self.inbox = Inbox()
         self.observer = PlanObserver()
@@ -123,12 +126,12 @@ class SchedulerState(JobDefinitions):
         self.ephemeral_retention: DurationNs = DEFAULT_EPHEMERAL_RETENTION_NS
         """How long they can be read. The leader takes this from its settings."""
         self.last_step_was_full = False
-        self.loading = self._load(snapshot, now)
+        self.loading = self._load(snapshot, prepared or PreparedTimeline(), now)
         """Each iteration loads a few jobs, so that the caller can let other tasks run in between."""
         if not load_incrementally:
             deque(self.loading, maxlen=0)
 
-    def _load(self, snapshot: SchedulerSnapshot, now: TimeNs) -> Iterator[None]:
+    def _load(self, snapshot: SchedulerSnapshot, prepared: PreparedTimeline, now: TimeNs) -> Iterator[None]:
         by_run: dict[tuple[str, int], list[Execution]] = {}
         for execution in snapshot.executions:
             by_run.setdefault((execution.job, execution.group), []).append(execution)
@@ -146,7 +149,8 @@ class SchedulerState(JobDefinitions):
             if old := next((edit.job for edit in edits if edit.since == self.state(name).adopted), None):
                 self.jobs[name] = old
             yield
-        yield from self.load_adopted()
+        prepared.invalidate(snapshot.edits)
+        yield from self.load_adopted(prepared)
         yield from self.create_sweep(now - SWEEP_THRESHOLD_NS)
         for name, edits in snapshot.edits.items():
             for edit in edits:

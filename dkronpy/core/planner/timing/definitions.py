@@ -5,7 +5,6 @@ adopts an edit, it must decide the job's backlog: its past fires that have no ou
 
 from __future__ import annotations
 
-import logging
 from collections import deque
 from collections.abc import Container, Iterator, Mapping, Sequence
 
@@ -26,23 +25,17 @@ from dkronpy.core.planner.timing.backlog import (
 )
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
-from dkronpy.core.planner.timing.fires import compile_without_spread, next_fire, with_spread
+from dkronpy.core.planner.timing.fires import next_fire, with_spread
 from dkronpy.core.planner.timing.lanes import LanedTimeline
-from dkronpy.core.schedule import Schedule, ScheduleError
+from dkronpy.core.planner.timing.preparation import PreparedTimeline, compile_or_log
+from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
-from dkronpy.core.schedule.parser import depends_on_job
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, TimeNs
-
-log = logging.getLogger(__name__)
 
 MAX_DEPENDENTS_WAIT_NS = 30 * SECOND
 """How long a new job waits for dependent jobs whose writer may have died. Its fires are caught up afterwards."""
 _EMPTY_STATE = JobState()
-_QUICK_JOBS_PER_YIELD = 100
-_MAX_SHARED_TIMINGS = 100_000
-"""Each one-time job has a timing of its own, and remembering a million would take hundreds of megabytes."""
-_UNKNOWN = None, None
 
 
 class JobBacklog(msgspec.Struct):
@@ -91,37 +84,15 @@ class JobDefinitions:
         """Return whether an edit of the job applies now and waits for its adoption."""
         return name in self.edited
 
-    def load_adopted(self) -> Iterator[None]:
-        """Schedule the `jobs`, which an earlier leader has adopted, and yield whenever other tasks may run. Most jobs
-        share their timing with many others, so its schedule and first fire are only computed once."""
-        firsts: dict[object, tuple[Schedule, TimeNs | None]] = {}
-        cursor = self.cursor
-        for number, job in enumerate(self.jobs.values()):
-            if job.schedules or job.parent_job or job.depends_on or job.handover or job.shadow:
-                self._update_dependents(None, job)
-                self.adopt(job)
-                yield
-                continue
-            timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at, job.spread
-            key = timing, job.name <= cursor.job
-            schedule, fire = firsts.get(key, _UNKNOWN)
-            if schedule is None:
-                yield
-                if (schedule := _compile_or_log(job)) is None:
-                    continue
-                fire = None if job.spread else next_fire(job, schedule, cursor.decided_until(job.name))
-                if not depends_on_job(job.schedule, job.hash):
-                    if len(firsts) >= _MAX_SHARED_TIMINGS:
-                        firsts.clear()
-                    firsts[key] = schedule, fire
-            elif not number % _QUICK_JOBS_PER_YIELD:
-                yield
-            if job.spread:
-                schedule = with_spread(job, schedule)
-                fire = next_fire(job, schedule, cursor.decided_until(job.name))
-            if fire is not None and fire <= job.since:
-                fire = next_fire(job, schedule, job.since)
-            self.timeline.put_at(job, schedule, fire)
+    def load_adopted(self, prepared: PreparedTimeline) -> Iterator[None]:
+        """Schedule the `jobs`, which an earlier leader has adopted, and yield whenever other tasks may run."""
+        yield from prepared.update(self.jobs, self.cursor)
+        self.timeline = prepared.timeline
+        for job in prepared.dependents_and_shadows.values():
+            self._update_dependents(None, job)
+            if job.shadow:
+                self.shadows.add(job.name)
+            yield
         for name, state in self.states.notable().items():
             if state.spent and name in self.jobs and self.jobs[name].ephemeral:
                 self.timeline.remove(name)
@@ -144,11 +115,9 @@ class JobDefinitions:
 
     def schedule(self, job: Job) -> Schedule | None:
         """Return the compiled schedule, or None if the job has parents or this release can't read its schedule."""
-        if job.dependency is not None:
-            return None
         if (known := self.timeline.schedule(job)) is not None:
             return known
-        schedule = _compile_or_log(job)
+        schedule = compile_or_log(job)
         return None if schedule is None else with_spread(job, schedule)
 
     def edits_to_adopt(self, name: str) -> list[Edit]:
@@ -302,15 +271,6 @@ class JobDefinitions:
             if not self.backlog_spans(job.name, ()):
                 del self.backlogs[job.name]
             yield
-
-
-def _compile_or_log(job: Job) -> Schedule | None:
-    """Return the job's schedule without its `spread`."""
-    try:
-        return compile_without_spread(job)
-    except ScheduleError as error:
-        log.error("can't read the schedule of a stored job, so it doesn't fire: %s", error, extra={"job": job.name})
-        return None
 
 
 def _split_at(time: TimeNs, parts: Sequence[tuple[Job, TimeNs, TimeNs]]) -> Iterator[tuple[Job, TimeNs, TimeNs]]:

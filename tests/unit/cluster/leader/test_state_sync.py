@@ -239,7 +239,7 @@ async def test_other_tasks_go_on_while_the_state_loads_and_their_edits_reach_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("dkronpy.util.time_slices.SLICE_SECONDS", -1)
-    monkeypatch.setattr("dkronpy.core.planner.timing.definitions._QUICK_JOBS_PER_YIELD", 1)
+    monkeypatch.setattr("dkronpy.core.planner.timing.preparation._QUICK_JOBS_PER_YIELD", 1)
     async with leading() as bench:
         resources = bench.leader._resources
         for number in range(50):
