@@ -53,6 +53,7 @@ class RangeRequest:
         range_end: bytes = b"",
         limit: int = 0,
         keys_only: bool = False,
+        count_only: bool = False,
         revision: int = 0,
         serializable: bool = False,
     ) -> None: ...
@@ -61,6 +62,7 @@ class RangeResponse:
     header: ResponseHeader
     kvs: Sequence[KeyValue]
     more: bool
+    count: int
 
 class PutRequest:
     def __init__(self, *, key: bytes, value: bytes) -> None: ...

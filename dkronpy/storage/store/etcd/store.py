@@ -10,6 +10,8 @@ import asyncio
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, aclosing, suppress
+from functools import partial
+from os.path import commonprefix
 from typing import TypeVar
 
 from aetcd import rpc
@@ -38,6 +40,7 @@ T = TypeVar("T", rpc.RangeResponse, rpc.TxnResponse)
 MAX_TRANSACTION_OPERATIONS = 128
 """The number of operations that etcd allows in a transaction, unless its --max-txn-ops is lower."""
 MIN_VERSION = (3, 4)
+LARGE_LISTING_KEYS = 50_000
 
 
 class EtcdStore(SharedStore[EtcdEndpoints]):
@@ -52,6 +55,8 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         self._watches: set[WatchProgress] = set()
         self._newest_revision = 0
         """The newest revision in any response from etcd."""
+        self._shared_lengths: dict[str, int] = {}
+        """For the prefix of each large listing, how many leading characters the keys of its last page shared."""
 
     async def _connect(self, cleanup: AsyncExitStack) -> EtcdEndpoints:
         endpoints = EtcdEndpoints(self._addresses, self._access, tls=self._tls)
@@ -95,8 +100,29 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         first, end = prefix_range(prefix)
         request = rpc.RangeRequest(key=max(first, after.encode() + b"\0"), range_end=end, limit=limit)
-        response = await self._read_range(self._require_open(), request)
-        return Page(tuple(map(_to_entry, response.kvs)), response.header.revision, response.more)
+        response = await self._read_nearby(prefix, after, limit) or await self._read_range(
+            self._require_open(), request
+        )
+        entries = tuple(map(_to_entry, response.kvs))
+        if response.more and (response.count >= LARGE_LISTING_KEYS or prefix in self._shared_lengths):
+            self._shared_lengths[prefix] = len(commonprefix([entries[0].key, entries[-1].key]))  # noqa: RUF071
+        return Page(entries, response.header.revision, response.more)
+
+    async def _read_nearby(self, prefix: str, after: str, limit: int) -> rpc.RangeResponse | None:
+        """Read a page of a large listing from the keys that begin like `after`. Return None if there are too few.
+
+        etcd counts all keys of a range, whatever the limit is. Without a narrower range, the time for all pages would
+        grow with the square of their number."""
+        if not after.startswith(prefix):
+            return None
+        endpoints = self._require_open()
+        for length in range(min(self._shared_lengths.get(prefix, 0), len(after)), len(prefix), -1):
+            nearby = partial(rpc.RangeRequest, key=after.encode() + b"\0", range_end=prefix_range(after[:length])[1])
+            if (await self._read_range(endpoints, nearby(count_only=True))).count > limit:
+                response = await self._read_range(endpoints, nearby(limit=limit))
+                if response.more:  # Keys may have been deleted in between.
+                    return response
+        return None
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         contract.check_size(guards, operations, self.max_parts)

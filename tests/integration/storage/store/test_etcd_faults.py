@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+import zlib
 from collections.abc import Iterator
 from contextlib import AbstractAsyncContextManager, aclosing
 from typing import TYPE_CHECKING
@@ -21,6 +22,8 @@ from dkronpy.storage.store.contract import (
     StoreEvent,
     StoreFullError,
     StoreUnavailableError,
+    list_pages,
+    split_into_commits,
 )
 from dkronpy.storage.store.etcd.store import EtcdStore
 from tests.support.faults.proxy import Proxy
@@ -277,3 +280,25 @@ async def test_calls_on_a_retired_connection_end_by_themselves(etcd: Etcd) -> No
         etcd.resume()
     assert [type(error) for error in told] == [OutcomeUnknownError, StoreUnavailableError]
     assert all("Deadline Exceeded" in str(error) for error in told), told
+
+
+@pytest.mark.parametrize("name", ["customer-{0:07}", "{0}-daily", "{1:x}", "ü{0}é/{1}"])
+async def test_a_large_listing_does_not_make_etcd_count_all_keys_for_each_page(etcd, monkeypatch, name):
+    counts = []
+    read_range = EtcdStore._read_range
+
+    async def counting(*arguments):
+        response = await read_range(*arguments)
+        counts.append(response.count)
+        return response
+
+    monkeypatch.setattr(EtcdStore, "_read_range", counting)
+    monkeypatch.setattr("dkronpy.storage.store.etcd.store.LARGE_LISTING_KEYS", 100)
+    names = [name.format(number, zlib.crc32(bytes(number))) for number in range(2000)]
+    keys = sorted(f"b/{kind}/{each}" for kind in ("jobs", "states") for each in names)
+    async with connected(etcd.address) as store:
+        for puts in split_into_commits([Put(key, b"") for key in ["a/1", *keys, "c/1"]]):
+            await store.commit([], puts)
+        pages = [[entry.key for entry in page.entries] async for page in list_pages(store, "b/", page_size=7)]
+    assert pages == [keys[start : start + 7] for start in range(0, len(keys), 7)]
+    assert sum(counts) < len(pages) * len(keys) / 8  # Whole ranges would have half of the keys on average.
