@@ -8,7 +8,7 @@ import pytest
 
 from dkronpy.core.options.hidden_options import HIDDEN_MARKER
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.cluster.dashboard.jobs.test_forms import choose, shows_error
+from tests.cluster.dashboard.jobs.test_forms import choose, shows_error, unfold
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
@@ -96,3 +96,25 @@ def test_the_form_warns_of_a_plain_password_and_keeps_it_without_showing_it(dash
     server.call("PUT", "/v1/jobs/query", {**job, "executor": "http", "executor_config": request})
     dashboard.open("/edit/query")
     browser.find("#field-executor_config-url-warning", "dkron secret set query-url")
+
+
+def test_the_form_sets_a_signing_secret_and_keeps_it_when_the_host_limit_changes(dashboard: Dashboard) -> None:
+    browser, server = dashboard.browser, dashboard.server
+    config = {"method": "POST", "url": "https://example.com/hook"}
+    job = {"name": "callback", "schedule": "@manually", "executor": "http", "executor_config": config}
+    server.call("POST", "/v1/jobs", job)
+    secret = "whsec_" + "c3Nz" * 8
+    for option, value in {"signingSecret": secret, "maxCallsPerHost": "3"}.items():
+        dashboard.open("/edit/callback")
+        if option == "signingSecret":
+            unfold(browser, "Command options")
+        browser.put(f"#field-executor_config-{option}", value)
+        assert (secret in browser.find("#field-executor_config-signingSecret").get_property("value")) == (
+            value == secret
+        )
+        browser.click("button", "Save…")
+        browser.click("dialog button", "Save")
+        browser.shows("callback was changed.")
+        config[option] = value
+        (row,) = server.call("POST", "/v1/apply", {"jobs": [job], "dry_run": True})
+        assert row["action"] == "unchanged"
