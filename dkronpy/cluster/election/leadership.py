@@ -40,6 +40,9 @@ CLAIM_VISIBLE_TIMEOUT_SECONDS = 10.0
 """Seconds within which the watch must show a claim. Until then, the mirror may be older than the store."""
 RAFT_TRANSFER_INTERVAL_SECONDS = 1.0
 """Seconds between attempts of a server that Raft has elected to hand that role to the leader."""
+STALL_SECONDS_PER_JOB = 0.000_002
+"""A leader with many jobs may be silent for this much longer, while its lease is fresh. Copying or growing its tables
+blocks it, and would block any successor, too."""
 
 
 class RunnableTerm(Protocol):
@@ -186,7 +189,8 @@ class Leadership:
         few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
         leader = self._renewing_leader(now)
         is_handing_over = raft.handed_over_by == leader and self._policy.election_permits_claim(raft.term)
-        return leader if leader is not None and raft.is_responsive(leader) and not is_handing_over else None
+        stall = STALL_SECONDS_PER_JOB * len(self._mirror.jobs)
+        return leader if leader is not None and raft.is_responsive(leader, stall) and not is_handing_over else None
 
     async def _vote(self, group: asyncio.TaskGroup) -> None:
         await self._shared.wait()

@@ -154,9 +154,9 @@ class Raft:
         handover = self._last_handover
         return handover[0] if handover is not None and handover[1] == self.term else None
 
-    def is_responsive(self, peer: str) -> bool:
-        """Return whether a peer is connected and has sent a message within `MAX_LEADER_SILENCE_SECONDS`."""
-        cutoff = self._listening_seconds - MAX_LEADER_SILENCE_SECONDS
+    def is_responsive(self, peer: str, extra_seconds: float) -> bool:
+        """Return whether a peer is connected, and was heard within `MAX_LEADER_SILENCE_SECONDS` plus this time."""
+        cutoff = self._listening_seconds - MAX_LEADER_SILENCE_SECONDS - extra_seconds
         return peer in self._connected and self._last_message_at[peer] > cutoff
 
     def tick(self) -> None:

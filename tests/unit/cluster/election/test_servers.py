@@ -247,6 +247,30 @@ def test_a_leader_whose_messages_are_lost_is_replaced() -> None:
     run(main())
 
 
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_a_leader_of_a_million_jobs_may_stall_briefly_but_is_still_replaced(is_killed: bool) -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader = await servers.wait_for_leader()
+        for server in servers.servers.values():
+            server.mirror.jobs = range(1_000_000)
+        await asyncio.sleep(3)
+        servers.unheard.add(leader.name)
+        await asyncio.sleep(1.5)
+        servers.unheard.clear()
+        await asyncio.sleep(10)
+        assert len(servers.terms) == 1
+        assert servers.elected() == leader.name
+        if is_killed:
+            await leader.kill()
+        else:
+            servers.unheard.add(leader.name)
+        await servers.until(lambda: len(servers.terms) == 2, 1 if is_killed else 4)
+        await servers.close()
+
+    run(main())
+
+
 def test_a_leader_that_may_no_longer_lead_is_replaced() -> None:
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
