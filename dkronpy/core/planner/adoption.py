@@ -5,6 +5,7 @@ the definition that applied at that time. All changes go into a step, which is o
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Sequence
 from itertools import islice, pairwise
 
@@ -174,13 +175,22 @@ def _parent_conditions(job: Job | None) -> object:
 def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Delete the histories of deleted jobs that have no runs left, then their states."""
     kept = scheduler.kept_results
+    postponed = scheduler.postponed_purges
     while kept and next(iter(kept.values())) + scheduler.ephemeral_retention <= now:
         name, until = kept.popitem(last=False)
         scheduler.purging[name] = until
+    while scheduler.purge_times and scheduler.purge_times[0][0] <= now:
+        _, name = heapq.heappop(scheduler.purge_times)
+        if name in postponed:
+            scheduler.purging[name] = postponed.pop(name)
     for name, until in list(scheduler.purging.items()):
         state = scheduler.state(name)
-        if any(fires[-1] + MAX_EDIT_DELAY_NS > now for fires in (state.settled, early_fires(state)) if fires):
-            continue  # A new job of this name may still arrive, and must not repeat these fires.
+        last_fire = max((fires[-1] for fires in (state.settled, early_fires(state)) if fires), default=None)
+        if last_fire is not None and last_fire + MAX_EDIT_DELAY_NS > now:
+            # A new job of this name may still arrive, and must not repeat these fires.
+            postponed[name] = scheduler.purging.pop(name)
+            heapq.heappush(scheduler.purge_times, (last_fire + MAX_EDIT_DELAY_NS, name))
+            continue
         if name not in scheduler.jobs and state.told is not None and state.told.after.heard:
             continue  # The alerts need the state to close the job's open incidents.
         if state.trial and now < until + TRIAL_RETENTION_NS:
@@ -191,7 +201,7 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
     while scheduler.inbox.purged and step.has_room(1):
         name = scheduler.inbox.purged.popleft()
         state = scheduler.states.get(name)
-        if state is None or name in scheduler.purging or name in kept:
+        if state is None or scheduler.purge_until(name) is not None:
             continue  # The job has been deleted again, and that purge will be reported too.
         scheduler.digest_positions.pop(name, None)
         if name in scheduler.jobs or name in scheduler.backlogs or name in scheduler.upcoming_edits:

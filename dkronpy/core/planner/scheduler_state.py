@@ -121,6 +121,9 @@ class SchedulerState(JobDefinitions):
         """How many run durations of each job the history's digests include, as far as this leader knows."""
         self.purging: dict[str, TimeNs] = {}
         """Deleted jobs, with the time up to which their history is deleted once no such run is left in the store."""
+        self.postponed_purges: dict[str, TimeNs] = {}
+        """Like `purging`, for jobs that wait for a time in the heap `purge_times`. Steps don't have to check these."""
+        self.purge_times: list[tuple[TimeNs, str]] = []
         self.kept_results: OrderedDict[str, TimeNs] = OrderedDict()
         """Like `purging`, for ephemeral jobs whose results can still be read, oldest first."""
         self.ephemeral_retention: DurationNs = DEFAULT_EPHEMERAL_RETENTION_NS
@@ -273,7 +276,7 @@ class SchedulerState(JobDefinitions):
     def job_of(self, execution: Execution) -> Job | None:
         """Return the job an execution belongs to; None if it was deleted, even if a new job has its name. A new job
         can have runs before it is adopted, because its past fires are decided first."""
-        if execution.group <= (self.purging.get(execution.job) or self.kept_results.get(execution.job, -1)):
+        if execution.group <= (self.purge_until(execution.job) or -1):
             return None
         job = self.known_job(execution.job)
         if job is not None and execution.job not in self.jobs and execution.group < job.created:
@@ -308,11 +311,15 @@ class SchedulerState(JobDefinitions):
         self.start_failures.forget_job(name)
         self.new_triggers.extend((job, number) for _, job, number in self.later_triggers if job == name)
 
+    def purge_until(self, name: str) -> TimeNs | None:
+        """Return the time up to which the history under this name has yet to be deleted, if any."""
+        return self.purging.get(name) or self.postponed_purges.get(name) or self.kept_results.get(name)
+
     def plan_purge(self, name: str, state: JobState) -> None:
         """Note that the history of a deleted job with this name has to go. An ephemeral job's result stays for a while,
         unless the name is in use again."""
-        self.purging.pop(name, None)
-        self.kept_results.pop(name, None)
+        for purges in (self.purging, self.postponed_purges, self.kept_results):
+            purges.pop(name, None)
         is_kept = state.kept and not state.trial and name not in self.jobs
         (self.kept_results if is_kept else self.purging)[name] = state.purge
 

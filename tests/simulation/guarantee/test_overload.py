@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -287,6 +288,26 @@ def test_an_interrupted_adoption_does_not_apply_a_definition_beyond_the_next_edi
     world.advance(60 * SECOND)
     world.finish()
     check_all(world)
+
+
+def test_deleted_jobs_that_must_be_remembered_cost_other_steps_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = SlowWorld(1)
+    world.starts["n1"] = 1
+    world.take_lead()
+    add_crowd(world, 60)
+    world.advance(30 * SECOND)
+    for name in [*world.store.jobs]:
+        world.delete(name)
+    world.put(Job("tick", 0, schedule="* * * * * *"))
+    world.speed_up()
+    world.advance(5 * SECOND)
+    looked_up = Mock(wraps=world.scheduler.state)
+    monkeypatch.setattr(world.scheduler, "state", looked_up)
+    world.advance(5 * SECOND)
+    assert len(world.store.states) > 30
+    assert {call.args[0] for call in looked_up.call_args_list} == {"tick"}
+    world.advance(60 * SECOND)
+    assert [*world.store.states] == ["tick"]
 
 
 def test_edits_take_effect_while_the_cluster_stays_busy() -> None:
