@@ -105,13 +105,13 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     """Switch the job to the last of these edits. All its past fires must have been decided."""
     backlog = scheduler.backlogs[name]
     state = scheduler.state(name)
+    scheduler.queue.check_again(name)
     if not edits:
         del scheduler.backlogs[name]
         scheduler.edited.pop(name, None)
         return
     since = edits[-1].since
     newest = edits[-1].job
-    scheduler.queue.changed = True
     decided_fires = scheduler.decided_fires(name, edits)
     settled = () if decided_fires is None else decided_fires.fires_after(since)
     if _parent_conditions(backlog.adopted) != _parent_conditions(newest):

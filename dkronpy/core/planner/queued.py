@@ -42,20 +42,30 @@ def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     _end_expired(scheduler, step, now)
     if not queue.by_job or not queue.changed or scheduler.is_paused:
         return
-    heap: list[tuple[tuple[int, int, int, str], Job]] = []
-    for name in queue.candidates(scheduler.jobs):
-        job = _drop_obsolete(scheduler, step, name, now)
-        if job is not None and name not in scheduler.backlogs:
-            heap.append((queue.rank(job, now), job))
-    heapq.heapify(heap)
-    while heap:
+    queue.check_aged(now)
+    for name in list(queue.to_check):
         if not step.has_room(2):
             return
-        _, job = heapq.heappop(heap)
-        if _start_oldest(scheduler, step, job, now) and job.name in queue.by_job:
-            heapq.heappush(heap, (queue.rank(job, now), job))
+        job = _drop_obsolete(scheduler, step, name, now)
+        if job is not None and name not in scheduler.backlogs:
+            _line_up(scheduler, job, now)
+    queue.open_lines()
+    while step.has_room(2) and (name := queue.next_in_line()) is not None:
+        job = scheduler.jobs[name]
+        if name not in scheduler.backlogs and _start_oldest(scheduler, step, job, now) and name in queue.by_job:
+            _line_up(scheduler, job, now)
     # If the step is full, some runs may not have been tried, so the next plan must look again.
     queue.changed = not step.has_room(2)
+
+
+def _line_up(scheduler: SchedulerState, job: Job, now: TimeNs) -> None:
+    """Let the job wait for its turn, or first for the end of its runs in flight."""
+    if job.concurrency is Concurrency.ALLOW or job.name not in scheduler.runs.in_flight:
+        scheduler.queue.line_up(job, job.concurrency_groups, now)
+    elif job.concurrency in FORCE_KILL_BY_POLICY:
+        scheduler.queue.line_up(job, (), now)  # In its turn it kills those runs, which needs no slot.
+    else:
+        scheduler.queue.set_aside(job.name)
 
 
 def is_stopped_by_disabling(scheduler: SchedulerState, job: Job, run: Execution) -> bool:
@@ -65,7 +75,7 @@ def is_stopped_by_disabling(scheduler: SchedulerState, job: Job, run: Execution)
 
 
 def _skip_runs_of_disabled_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    disabled = [job for job in map(scheduler.jobs.get, scheduler.queue.by_job) if job is not None and job.disabled]
+    disabled = [job for job in map(scheduler.jobs.get, scheduler.queue.to_check) if job is not None and job.disabled]
     for job in disabled:
         for run in scheduler.runs.queued(job.name):
             if step.has_room(2) and is_stopped_by_disabling(scheduler, job, run):
@@ -82,7 +92,7 @@ def _drop_obsolete(scheduler: SchedulerState, step: Step, name: str, now: TimeNs
         elif job.is_external != (first.reason == Reason.NO_REPORT):
             skip_queued_run(scheduler, step, first, Blocker(Reason.CANCELLED, "the job's executor has changed"), now)
         elif job.is_external:
-            scheduler.queue.mark_without_node(job)  # The job waits for its host's reports, not for a node.
+            scheduler.queue.set_aside(name)  # The job waits for its host's reports, not for a node.
             return None
         elif job.concurrency in NEWEST_ONLY_POLICIES and len(current := _current_runs(scheduler, name)) > 1:
             oldest, *_, newest = sorted(current, key=lambda run: run.decided)
@@ -145,7 +155,7 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         replace_execution(scheduler, step, missing_nodes.waiting_placeholder(placeholder, missing, until))
         scheduler.queue.set_deadline(job.name, placeholder.group, until)
         return True
-    scheduler.queue.mark_without_node(job)
+    scheduler.queue.set_aside(job.name)
     return False
 
 
@@ -190,7 +200,7 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
         )
     else:  # A node has appeared, so the run only waits for other runs to end.
         replace_execution(scheduler, step, Blocker(Reason.OVERLAP).apply_to(run, ExecutionState.QUEUED))
-        scheduler.queue.changed = True
+        scheduler.queue.check_again(job.name)
 
 
 def _expired_without_leader(scheduler: SchedulerState, job: Job, deadline: TimeNs, now: TimeNs) -> bool:

@@ -4,6 +4,7 @@ eventually."""
 from __future__ import annotations
 
 from collections import Counter
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -361,3 +362,28 @@ def test_a_run_that_never_ends_is_an_outage_of_its_job() -> None:
     outage = world.store.states["job"].outage
     assert outage is not None
     assert str(outage.detail) == Mentions("3 runs … skipped")
+
+
+def test_a_long_queue_is_not_searched_for_each_free_slot(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = Watched(1, faults=False)
+    world.fail_rate = 0
+    world.duration = SECOND // 10
+    world.take_lead()
+    jobs = [Job(f"job{n}", 0, schedule="@manually", concurrency_groups=("g",), priority=n % 3) for n in range(100)]
+    for job in jobs:
+        world.put(job)
+    world.advance(SECOND)
+    looked_at = Mock(wraps=world.scheduler.runs.placeholder)
+    monkeypatch.setattr(world.scheduler.runs, "placeholder", looked_at)
+    for job in jobs:
+        world.trigger(job.name)
+    world.advance(SECOND)
+    world.put(msgspec.structs.replace(jobs[99], priority=5))
+    world.put(msgspec.structs.replace(jobs[96], concurrency_groups=()))
+    world.advance(60 * SECOND)
+    started = [key[0] for key in world.nodes["n1"].starts]
+    assert len(started) == len(jobs)
+    assert {"job96", "job99"} < set(started[:10])
+    priorities = [world.store.jobs[name].priority for name in started[10:]]
+    assert priorities == sorted(priorities, reverse=True)
+    assert looked_at.call_count < 5 * len(jobs)

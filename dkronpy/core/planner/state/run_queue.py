@@ -2,14 +2,20 @@
 
 A concurrency group limits how many runs of several jobs are in flight. The queue and the slots are derived from the
 runs in the store, so nothing leaks when a leader dies: a run is queued while it only has a placeholder execution, and
-holds a slot while it is in flight and its executions name the concurrency group."""
+holds a slot while it is in flight and its executions name the concurrency group.
+
+A plan must not look at all of a long queue. So each job with queued runs is in one of three places: it is *to be
+checked*, it stands in the *line* for its concurrency groups, or it is *set aside* until its obstacle changes."""
 
 from __future__ import annotations
 
 import heapq
-from bisect import insort
+from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
+from itertools import chain
+from math import inf
+from typing import NamedTuple
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import DEFAULT_GROUP_SLOTS
@@ -17,6 +23,15 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 PRIORITY_AGING_INTERVAL_NS = 600 * SECOND
 """A run's priority rises by one each time that it has waited this long, so that every run starts eventually."""
+
+
+class _Place(NamedTuple):
+    """A job's place in the line for some concurrency groups. Its `rank` is valid until `ages_at`."""
+
+    rank: tuple[int, int, int, str]
+    job: str
+    concurrency_groups: tuple[str, ...]
+    ages_at: TimeNs
 
 
 class RunQueue:
@@ -30,8 +45,14 @@ class RunQueue:
         """Whether something has changed since the last plan that may let a queued run start."""
         self.deadlines: list[tuple[TimeNs, str, int]] = []
         """A heap of (deadline, job, group) for runs that wait for a node. It may hold runs that have left the queue."""
-        self._without_node: dict[str, Job] = {}
-        """Definitions of jobs whose oldest queued run found no node in the last attempt."""
+        self.to_check: dict[str, None] = {}
+        self._set_aside: set[str] = set()
+        self._places: dict[str, _Place] = {}
+        self._lines: dict[tuple[str, ...], list[_Place]] = {}
+        """The sorted places by concurrency groups. The line for no groups only waits for room in a step."""
+        self._fronts: list[_Place] = []
+        """A heap with the first place of each open line. It may hold further places, and outdated ones."""
+        self._next_aging: float = inf
         self._for_past: dict[str, set[int]] = {}
         self._used_slots = Counter[str]()
         self._turns = 0
@@ -44,8 +65,7 @@ class RunQueue:
             self._for_past.setdefault(job, set()).add(group)
         if deadline:
             self.set_deadline(job, group, deadline)
-        self._without_node.pop(job, None)
-        self.changed = True
+        self.check_again(job)
 
     def count_for_past(self, job: str) -> int:
         """Return how many of the job's queued runs belong to a backfill or a rerun. No limit applies to them."""
@@ -58,26 +78,70 @@ class RunQueue:
         groups = self.by_job[job]
         groups.remove(group)
         self._for_past.get(job, set()).discard(group)
-        self._without_node.pop(job, None)
+        self.check_again(job)
         if not groups:
-            del self.by_job[job]
+            del self.by_job[job], self.to_check[job]
             self._for_past.pop(job, None)
             self._last_turn.pop(job, None)
-        self.changed = True
 
-    def mark_without_node(self, job: Job) -> None:
-        """Skip the job's queued runs until the nodes, its queue or the job itself change."""
-        self._without_node[job.name] = job
+    def check_again(self, job: str) -> None:
+        """Check the job's queued runs, if it has any, because they or its definition or runs in flight have changed."""
+        if job not in self.by_job:
+            return
+        self.changed = True
+        self.to_check[job] = None
+        self._set_aside.discard(job)
+        if (place := self._places.pop(job, None)) is not None:
+            line = self._lines[place.concurrency_groups]
+            del line[bisect_left(line, place)]
+            if not line:
+                del self._lines[place.concurrency_groups]
+
+    def check_aged(self, now: TimeNs) -> None:
+        """Check the jobs whose priority has risen while they stood in line."""
+        if now >= self._next_aging:
+            for job in [place.job for place in self._places.values() if place.ages_at <= now]:
+                self.check_again(job)
+            self._next_aging = min((place.ages_at for place in self._places.values()), default=inf)
 
     def nodes_changed(self) -> None:
-        """Try all queued runs again, because nodes have joined, left or changed."""
-        self._without_node.clear()
+        """Check all queued runs again, because nodes have joined, left or changed."""
+        self.to_check = dict.fromkeys(self.by_job)
+        for index in (self._set_aside, self._places, self._lines):
+            index.clear()
         self.changed = True
 
-    def candidates(self, jobs: Mapping[str, Job]) -> list[str]:
-        """Return the jobs whose queued runs may be able to start. `jobs` has the current definitions."""
-        stuck = {name for name, job in self._without_node.items() if job is jobs.get(name)}
-        return [name for name in self.by_job if name not in stuck] if stuck else list(self.by_job)
+    def set_aside(self, job: str) -> None:
+        """Skip a job that was checked, until `check_again` or `nodes_changed`."""
+        del self.to_check[job]
+        self._set_aside.add(job)
+
+    def line_up(self, job: Job, concurrency_groups: tuple[str, ...], now: TimeNs) -> None:
+        """Let a job that was checked wait for its turn at a slot in one of these groups."""
+        del self.to_check[job.name]
+        ages_at = now + PRIORITY_AGING_INTERVAL_NS - (now - self.by_job[job.name][0]) % PRIORITY_AGING_INTERVAL_NS
+        self._next_aging = min(self._next_aging, ages_at)
+        place = self._places[job.name] = _Place(self.rank(job, now), job.name, concurrency_groups, ages_at)
+        insort(self._lines.setdefault(concurrency_groups, []), place)
+        heapq.heappush(self._fronts, place)
+
+    def open_lines(self) -> None:
+        """Find the lines that have a free slot. Call this in each plan, before `next_in_line`."""
+        self._fronts = sorted(line[0] for names, line in self._lines.items() if self._is_open(names))
+
+    def next_in_line(self) -> str | None:
+        """Return the job with the best rank for which a slot is free, and move it to those that are to be checked."""
+        while self._fronts:
+            place = heapq.heappop(self._fronts)
+            if self._places.get(place.job) is place and self._is_open(place.concurrency_groups):
+                self.check_again(place.job)
+                if line := self._lines.get(place.concurrency_groups):
+                    heapq.heappush(self._fronts, line[0])
+                return place.job
+        return None
+
+    def _is_open(self, concurrency_groups: tuple[str, ...]) -> bool:
+        return not concurrency_groups or self.find_free_group(concurrency_groups) is not None
 
     def acquire_slot(self, name: str) -> None:
         """Take a slot in a concurrency group; "" is none."""
@@ -99,8 +163,9 @@ class RunQueue:
 
     def has_waiters(self, names: Collection[str], jobs: Mapping[str, Job]) -> bool:
         """Return whether a queued run needs a slot in one of these concurrency groups."""
-        queued = (jobs.get(name) for name in self.by_job)
-        return any(job is not None and not set(names).isdisjoint(job.concurrency_groups) for job in queued)
+        others = chain(self.to_check, self._set_aside, (place.job for place in self._lines.get((), ())))
+        needs = chain(self._lines, (jobs[name].concurrency_groups for name in others if name in jobs))
+        return not set(names).isdisjoint(chain.from_iterable(needs))
 
     def set_limit(self, name: str, slots: int | None) -> None:
         """Set how many runs a concurrency group allows, or remove its definition with None."""

@@ -52,6 +52,7 @@ class RunTable(dict[tuple[str, int], Run]):
             return
         self.in_flight_count -= 1
         self._queue.release_slot(run.concurrency_group)
+        self._queue.check_again(run.job)
         groups.discard(run.group)
         if not groups:
             del self.in_flight[run.job]
