@@ -98,11 +98,10 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         return [entry for part in parts for entry in part]
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
-        first, end = prefix_range(prefix)
-        request = rpc.RangeRequest(key=max(first, after.encode() + b"\0"), range_end=end, limit=limit)
-        response = await self._read_nearby(prefix, after, limit) or await self._read_range(
-            self._require_open(), request
-        )
+        if (response := await self._read_nearby(prefix, after, limit)) is None:
+            first, end = prefix_range(prefix)
+            request = rpc.RangeRequest(key=max(first, after.encode() + b"\0"), range_end=end, limit=limit)
+            response = await self._read_range(self._require_open(), request)
         entries = tuple(map(_to_entry, response.kvs))
         if response.more and (response.count >= LARGE_LISTING_KEYS or prefix in self._shared_lengths):
             self._shared_lengths[prefix] = len(commonprefix([entries[0].key, entries[-1].key]))  # noqa: RUF071
