@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from pathlib import Path
 
 import pytest
@@ -12,8 +12,13 @@ from tests.cluster.dashboard.jobs.test_forms import shows_error, unfold
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
-YEAR = datetime.now(UTC).year + 1
-PARTY = f"BEGIN:VEVENT\nDTSTART:{YEAR}0301T200000Z\nDTEND:{YEAR}0301T230000Z\nSUMMARY:Party\nEND:VEVENT\n"
+TODAY = datetime.now(UTC).date()
+YEAR = TODAY.year + 1
+PARTY_DAY = next((date(TODAY.year, month, 1) for month in (3, 8, 12) if month > TODAY.month + 1), date(YEAR, 3, 1))
+"""This day is no holiday, and near enough to be among the next excluded times that the pages list."""
+PARTY = (
+    f"BEGIN:VEVENT\nDTSTART:{PARTY_DAY:%Y%m%d}T200000Z\nDTEND:{PARTY_DAY:%Y%m%d}T230000Z\nSUMMARY:Party\nEND:VEVENT\n"
+)
 
 
 def test_make_change_and_delete_a_calendar(dashboard: Dashboard, tmp_path: Path) -> None:
@@ -49,7 +54,8 @@ def test_make_change_and_delete_a_calendar(dashboard: Dashboard, tmp_path: Path)
     browser.fill("#field-blackouts-0-duration", "1h")
     browser.find(".beside", "Party")
     browser.click("button", "Save")
-    browser.shows("Saved office.", "The coming year", "Christmas Day", f"1 Mar {YEAR}, 20:00–23:00 Party")
+    day = f"1 {PARTY_DAY:%b}" if PARTY_DAY.year == TODAY.year else f"1 {PARTY_DAY:%b %Y}"
+    browser.shows("Saved office.", "The coming year", "Christmas Day", f"{day}, 20:00–23:00 Party")
     assert browser.violations() == []
     assert browser.refused(400) >= 1
     made = server.call("GET", "/v1/calendars/office")
