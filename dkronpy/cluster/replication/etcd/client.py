@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, aclosing
-from itertools import pairwise
 from typing import Final, TypeVar
 
 from aetcd import rpc
@@ -13,7 +12,7 @@ from aetcd import rpc
 from dkronpy.cluster.replication.data_directory import EtcdMember
 from dkronpy.cluster.replication.rules import EtcdState
 from dkronpy.storage.store.collector import ChangeCollector
-from dkronpy.storage.store.contract import Store, StoreAccess, StoreUnavailableError
+from dkronpy.storage.store.contract import Store, StoreAccess, StoreUnavailableError, list_pages
 from dkronpy.storage.store.etcd.endpoints import describe_error, raise_if_closed
 from dkronpy.storage.store.etcd.store import EtcdStore
 
@@ -162,22 +161,16 @@ class EtcdAdminClient:
             cleanup.push_async_callback(store.close)
             revision = await self.linearizable_revision()
             changes = await cleanup.enter_async_context(aclosing(ChangeCollector(store, "", revision)))
-            for first, end in pairwise(await self._find_page_bounds()):
-                page = await self._range(rpc.RangeRequest(key=first, range_end=end), FULL_SCAN_TIMEOUT_SECONDS)
-                revision = page.header.revision
-                yield [(pair.key.decode(), pair.value) for pair in page.kvs]
-            await changes.stop_after(revision)
+            async for page in list_pages(store, "", page_size=_RECORDS_PER_PAGE):
+                yield [(entry.key, entry.value) for entry in page.entries]
+            await changes.stop_after(await self.linearizable_revision())
         while events := changes.take(_RECORDS_PER_PAGE):
             yield [(event.key, event.value) for event in events]
 
-    async def _find_page_bounds(self) -> list[bytes]:
-        """Return the keys between which the pages lie. With only a limit, etcd would scan all later keys for each."""
-        all_keys = rpc.RangeRequest(key=_UNBOUNDED_KEY, range_end=_UNBOUNDED_KEY, keys_only=True)
-        pairs = (await self._range(all_keys, FULL_SCAN_TIMEOUT_SECONDS)).kvs
-        return [_UNBOUNDED_KEY, *(pair.key for pair in pairs[_RECORDS_PER_PAGE::_RECORDS_PER_PAGE]), _UNBOUNDED_KEY]
-
-    async def _range(self, request: rpc.RangeRequest, seconds: float = QUORUM_TIMEOUT_SECONDS) -> rpc.RangeResponse:
-        return await self._call(lambda grpc: rpc.KVStub(grpc).Range(request, timeout=seconds, metadata=()))
+    async def _range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
+        return await self._call(
+            lambda grpc: rpc.KVStub(grpc).Range(request, timeout=QUORUM_TIMEOUT_SECONDS, metadata=())
+        )
 
 
 def _convert_members(members: Iterable[rpc.Member]) -> tuple[EtcdMember, ...]:
