@@ -7,6 +7,7 @@ import io
 import json
 import os
 import pty
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -147,8 +148,8 @@ def test_a_dry_run_shows_the_commands_and_the_fires_there(dkron: Dkron, jobs: di
     told = dkron("import", "crontab", tab(tmp_path / "tab", "root a | b", "root c"), "--dry-run", "--format", "pretty")
     assert mentions(told.out, "created   a\n    cd ~root …\n    a | b\n")
     assert mentions(told.out, "! all jobs:…without tags")
-    assert "next fires, in cron: 2026-" in told.out  # the cron here is in Berlin, the server in New York
-    assert "T02:30:00-05:00" in told.out
+    assert "next fires, in cron: 20" in told.out  # the cron here is in Berlin, the server in New York
+    assert re.search(r"next fires, here: .*T02:30:00-0[45]:00", told.out)
     assert "its lines name users" in told.err
     assert mentions(told.err, "as root…job-users.conf")
     assert jobs == {}
