@@ -97,7 +97,7 @@ class MemberSupervisor:
             await self._deadlock_detector.check()
             if reason := await (self._step_with_quorum() if context.has_quorum else self._step_without_quorum()):
                 return reason
-            context.etcd.renew_certificate(context.membership.seats)
+            context.etcd.renew_certificate(context.membership)
             context.etcd.process.rotate_log()
         except StoreUnavailableError as error:
             context.set_problem(str(error))
@@ -144,7 +144,10 @@ class MemberSupervisor:
         self._crashes = 0
         context.etcd_error = ""
         context.progress_on_disk = None
-        await self._membership_manager.refresh()
+        # An attempt to leave may have succeeded without a response, and a removed etcd still answers for a moment.
+        members = await self._membership_manager.refresh(linearizable=not context.membership.settled)
+        if all(member.id != context.membership.seat for member in members):
+            return None
         context.save_membership(replace(context.membership, settled=True))
         self._joining = False
         await self._membership_manager.correct_addresses()

@@ -180,6 +180,8 @@ class MembershipManager:
 
     async def correct_addresses(self) -> None:
         """Update the URLs in etcd of the members whose addresses have changed."""
+        if not rules.may_correct_addresses(self._context.members, self._context.membership):
+            return
         client = self._context.etcd.client
         urls = {server.name: server.url for server in self._context.members}
         for name, url in urls.items():

@@ -339,13 +339,27 @@ def is_next_for_maintenance(me: PeerStatus, others: Sequence[PeerStatus]) -> boo
     return not any(peer.has_turn or (peer.wants_turn and queue_position(peer) < queue_position(me)) for peer in others)
 
 
+# ---- Members with new addresses.
+
+
 def needs_redirect_proxy(me: PeerStatus, others: Sequence[PeerStatus], membership: Membership) -> bool:
     """Return whether both this member and a peer have new addresses. If only one member has moved, no proxy is needed:
     Raft's messages use the connections that the moved member opens."""
-    known = {member.name: member.url for member in membership.seats}
-    servers = [me, *find_peers(me, others)]
-    moved = [server.name for server in servers if known.get(server.name, server.url) != server.url]
-    return me.name in moved and len(moved) > 1
+    moved = _find_moved_members([me, *find_peers(me, others)], membership)
+    return me in moved and len(moved) > 1
+
+
+def may_correct_addresses(members: Sequence[PeerStatus], membership: Membership) -> bool:
+    """Return whether etcd may record the members' new addresses now. If an address passes from one running member to
+    another, they all have to be connected first, because a redirect proxy briefly still leads to the previous owner."""
+    moved = [member for member in _find_moved_members(members, membership) if not member.etcd_down]
+    previous_urls = {seat.url for seat in membership.seats if any(seat.name == member.name for member in moved)}
+    return all(member.has_quorum for member in moved) or previous_urls.isdisjoint(member.url for member in moved)
+
+
+def _find_moved_members(members: Sequence[PeerStatus], membership: Membership) -> list[PeerStatus]:
+    recorded = {seat.name: seat.url for seat in membership.seats}
+    return [member for member in members if recorded.get(member.name, member.url) != member.url]
 
 
 # ---- etcd's space.

@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cached_property
@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 from dkronpy.cluster.config import HostPort, NetworkProfile, Settings
 from dkronpy.cluster.replication import data_directory
-from dkronpy.cluster.replication.data_directory import DataDirectory, EtcdMember, Membership, ReplicationError
+from dkronpy.cluster.replication.data_directory import DataDirectory, Membership, ReplicationError
 from dkronpy.cluster.replication.etcd import certificates
 from dkronpy.cluster.replication.etcd.process import EtcdProcess, EtcdProgram, copy_program, find_program
 from dkronpy.cluster.replication.etcd.versions import RELEASES_URL, minor_version, why_incompatible
@@ -144,9 +144,14 @@ class LocalEtcd:
         addresses = await asyncio.get_running_loop().getaddrinfo(settings.bind_host, None, type=socket.SOCK_STREAM)
         return HostPort(str(min(addresses)[4][0]), settings.etcd_port)
 
-    def renew_certificate(self, members: Sequence[EtcdMember]) -> None:
-        """Renew the certificate if needed. It also covers this member's URL in `members`, which peers may still use."""
-        urls = [self.url, *(member.url for member in members if member.name == self._settings.node_name)]
+    def renew_certificate(self, membership: Membership) -> None:
+        """Renew the certificate if needed. It also covers this member's recorded URL, which peers may still use.
+
+        It omits a new address until etcd no longer records it for another member. Older versions of etcd accept Raft
+        messages that are meant for that member, so a member that lacks commits could be elected with its votes."""
+        urls = [member.url for member in membership.seats if member.id == membership.seat]
+        if all(member.url != self.url for member in membership.seats):
+            urls.append(self.url)
         self._certificates.renew(self._keys(), [urlsplit(url).hostname or "" for url in urls], datetime.now(UTC))
 
     def _options(self, version: str, proxy: str) -> dict[str, str]:
@@ -187,7 +192,7 @@ class LocalEtcd:
         """Start etcd, with `new` as the first member of a cluster. An etcd without data only starts if `membership`
         lists exactly the current members."""
         listen_address = await self._resolve_listen_address()
-        self.renew_certificate(membership.seats)
+        self.renew_certificate(membership)
         self._certificates.write_authorities(self._keys())
         # An etcd that was killed leaves its socket behind.
         (self._directory.etcd / data_directory.ETCD_SOCKET_NAME).unlink(missing_ok=True)

@@ -110,14 +110,40 @@ def urls(server: ClusterNode) -> dict[str, str]:
     return {member["node"]: member["url"] for member in server.call("GET", "/v1/store")["members"]}
 
 
-@pytest.mark.needs("ip")
-def test_servers_come_back_at_other_addresses(net: Network, make_cluster: Callable[..., Cluster]) -> None:
+@pytest.fixture
+def cluster(net: Network, make_cluster: Callable[..., Cluster]) -> Cluster:
+    """Three running servers that use the same ports at different addresses."""
     cluster = make_cluster(store=None, network=net)
-    s1, s2, s3 = cluster.servers
     for server in cluster.servers:
         server.etcd_port = None
         server.rpc_port, server.gossip_port = 6868, 8946
     cluster.start()
+    return cluster
+
+
+@pytest.mark.needs("ip")
+def test_etcd_accepts_no_calls_for_the_previous_owner_of_its_address(net: Network, cluster: Cluster) -> None:
+    s1, s2, _ = cluster.servers
+    s1.call("PUT", "/v1/roles/kept", {"level": "viewer"})
+    for server in cluster.servers:
+        server.clean_up()
+    s1.host, s2.host = net.move(s1.name, 12), net.move(s2.name, 11)
+    log = s1.data / "etcd/etcd.log"
+    log.write_text("")
+
+    cluster.launch(s1)  # Its etcd calls that of s2 at the recorded address, and so reaches itself.
+    outcome = until(lambda: re.search("bad certificate|failed to find remote peer", log.read_text()), 60, "etcd calls")
+    assert outcome[0] == "bad certificate"
+
+    cluster.start()
+    expected = {server.name: f"https://{server.host}:7868" for server in cluster.servers}
+    until(lambda: urls(s2) == expected, 60, "etcd knows the new addresses")
+    assert all(server.call("GET", "/v1/roles/kept") for server in cluster.servers)
+
+
+@pytest.mark.needs("ip")
+def test_servers_come_back_at_other_addresses(net: Network, cluster: Cluster) -> None:
+    s1, s2, s3 = cluster.servers
     s1.call("PUT", "/v1/roles/kept", {"level": "viewer"})
 
     for moves in ({s1: 100}, {s1: 12, s2: 13, s3: 100}):  # then each gets the address of another

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from dkronpy.cluster.replication import member_supervisor
-from dkronpy.cluster.replication.data_directory import Membership, ReplicationError, StoreStage
+from dkronpy.cluster.replication.data_directory import EtcdMember, Membership, ReplicationError, StoreStage
 from dkronpy.cluster.replication.rules import PeerStatus
 
 
@@ -59,3 +59,17 @@ async def test_gives_up_if_its_etcd_keeps_ending_for_another_reason() -> None:
 def test_the_time_before_it_had_its_seat_is_no_lag() -> None:
     seated = time.monotonic()
     assert joining("")._context.caught_up_at >= seated
+
+
+async def test_a_server_that_has_left_without_a_response_may_still_rejoin() -> None:
+    supervisor, saved = joining(""), []
+    own, other = EtcdMember(3, "s3", "https://c", True), EtcdMember(1, "s1", "https://a", True)
+
+    async def refresh(*, linearizable=False):
+        return [other] if linearizable else [other, own]
+
+    supervisor._membership_manager = SimpleNamespace(refresh=refresh)
+    supervisor._context.membership = Membership(StoreStage.MEMBER, seat=own.id, settled=False)
+    supervisor._context.save_membership = saved.append
+    await supervisor._step_with_quorum()
+    assert not any(membership.settled for membership in saved)
