@@ -45,6 +45,9 @@ PROBE_PERIOD = 10
 """Of each kind, one probe fires every second. A call is taken for the last fire of its probe before it."""
 CREATION_BARE_CALLS = 7
 """The time allowed for creating each job, in bare calls. The jobs begin to fire when that time is up."""
+SAMPLE_JOBS = 3000
+CREATION_MARGIN = 1.6
+"""A burst needs all its jobs in time. So its allowance is the time that a sample of other jobs took, times this."""
 KEEPS_UP_SHARE = 0.97
 BURST_PATIENCE = 20
 """A burst is over when none of its calls has arrived for this many seconds."""
@@ -113,7 +116,7 @@ class Measurement:
     """One load on one server. The receiver adds to `calls`."""
 
     def __init__(self, server: Agent, load: Load, url: str, calls: list[Call], bare_seconds: float) -> None:
-        self._creation_seconds = int(load.jobs * CREATION_BARE_CALLS * bare_seconds) + 3
+        self._bare_seconds = bare_seconds
         self._server = server
         self._load = load
         self._url = url
@@ -140,7 +143,8 @@ class Measurement:
     def _create_jobs(self) -> int:
         """Return the second at which the measurement begins."""
         load = self._load
-        first = int(time.time()) + self._creation_seconds
+        allowed_seconds = int(load.jobs * self._estimate_creation_seconds()) + 3
+        first = int(time.time()) + allowed_seconds
         fields = {"concurrency": "forbid", "starts_at": time.strftime("%FT%TZ", time.gmtime(first))}
         if load.burst:
             fields |= {"schedule": time.strftime("%S %M %H * * *", time.gmtime(first)), "catchup": {"window": "10m"}}
@@ -157,8 +161,17 @@ class Measurement:
         if not load.burst:  # At least one period passes first, in which connections are made and a backlog builds up.
             return (max(int(time.time()), first) // load.every + 2) * load.every
         if time.time() > first - 1:
-            raise RuntimeError(f"creating the jobs took more than {self._creation_seconds} s")
+            raise RuntimeError(f"creating the jobs took more than {allowed_seconds} s")
         return first
+
+    def _estimate_creation_seconds(self) -> float:
+        """Return the time to allow for creating each job."""
+        if not self._load.burst:
+            return CREATION_BARE_CALLS * self._bare_seconds
+        sample = [callback_job(f"sample-{number}", "@yearly", self._url) for number in range(SAMPLE_JOBS)]
+        begun = time.monotonic()
+        asyncio.run(create(self._server, sample))
+        return CREATION_MARGIN * (time.monotonic() - begun) / SAMPLE_JOBS
 
     def _wait(self, start: int) -> None:
         if not self._load.burst:
