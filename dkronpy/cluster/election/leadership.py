@@ -41,8 +41,8 @@ CLAIM_VISIBLE_TIMEOUT_SECONDS = 10.0
 RAFT_TRANSFER_INTERVAL_SECONDS = 1.0
 """Seconds between attempts of a server that Raft has elected to hand that role to the leader."""
 STALL_SECONDS_PER_JOB = 0.000_002
-"""A leader with many jobs may be silent for this much longer, while its lease is fresh. Copying or growing its tables
-blocks it, and would block any successor, too."""
+"""Each job adds this much to the time for which a leader with a fresh lease may be silent. Resizing large tables
+blocks the leader, and a successor would be no faster."""
 
 
 class RunnableTerm(Protocol):

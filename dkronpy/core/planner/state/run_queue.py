@@ -49,7 +49,7 @@ class RunQueue:
         self._set_aside: set[str] = set()
         self._places: dict[str, _Place] = {}
         self._lines: dict[tuple[str, ...], list[_Place]] = {}
-        """The sorted places by concurrency groups. The line for no groups only waits for room in a step."""
+        """A sorted line for each combination of concurrency groups. Jobs that need no slot are under `()`."""
         self._fronts: list[_Place] = []
         """A heap with the first place of each open line. It may hold further places, and outdated ones."""
         self._next_aging: float = inf
@@ -85,7 +85,7 @@ class RunQueue:
             self._last_turn.pop(job, None)
 
     def check_again(self, job: str) -> None:
-        """Check the job's queued runs, if it has any, because they or its definition or runs in flight have changed."""
+        """Have the next plan check the job's queued runs. Call this when the job or any of its runs has changed."""
         if job not in self.by_job:
             return
         self.changed = True

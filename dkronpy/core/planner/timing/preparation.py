@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 _QUICK_JOBS_PER_YIELD = 100
 _MAX_SHARED_TIMINGS = 100_000
 """Each one-time job has a timing of its own, and remembering a million would take hundreds of megabytes."""
-_UNKNOWN = None, None
+_FirstFire = tuple[Schedule | None, TimeNs | None]
 
 
 class PreparedTimeline:
@@ -58,7 +58,7 @@ class PreparedTimeline:
 
     def _schedule_outdated(self, jobs: Mapping[str, Job], cursor: Cursor) -> Iterator[None]:
         """Most jobs share their timing with many others, so its schedule and first fire are only computed once."""
-        firsts: dict[object, tuple[Schedule, TimeNs | None]] = {}
+        shared: dict[object, _FirstFire] = {}
         while self._outdated:
             name = self._outdated.popleft()
             job = jobs.get(name)
@@ -73,22 +73,28 @@ class PreparedTimeline:
             elif not (job.schedules or job.handover):
                 timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at, job.spread
                 key = timing, name <= cursor.job
-            schedule, fire = firsts.get(key, _UNKNOWN)
-            is_quick = schedule is not None
-            if schedule is None and (schedule := compile_or_log(job)) is not None:
-                fire = None if job.spread else next_fire(job, schedule, cursor.decided_until(name))
-                if key is not None and not depends_on_job(job.schedule, job.hash):
-                    if len(firsts) >= _MAX_SHARED_TIMINGS:
-                        firsts.clear()
-                    firsts[key] = schedule, fire
+            known = shared.get(key)
+            schedule, fire = known or _find_first_fire(job, cursor, key, shared)
             if schedule is None:
                 self.timeline.remove(name)
             elif job.spread or (fire is not None and fire <= job.since):
                 self.timeline.put(job, with_spread(job, schedule), max(cursor.decided_until(name), job.since))
             else:
                 self.timeline.put_at(job, schedule, fire)
-            if not (is_quick and len(self._outdated) % _QUICK_JOBS_PER_YIELD):
+            if known is None or len(self._outdated) % _QUICK_JOBS_PER_YIELD == 0:
                 yield
+
+
+def _find_first_fire(job: Job, cursor: Cursor, key: object, shared: dict[object, _FirstFire]) -> _FirstFire:
+    """Return the job's schedule and first fire. If they also hold for other jobs, add them to `shared` under `key`."""
+    if (schedule := compile_or_log(job)) is None:
+        return None, None
+    fire = None if job.spread else next_fire(job, schedule, cursor.decided_until(job.name))
+    if key is not None and not depends_on_job(job.schedule, job.hash):
+        if len(shared) >= _MAX_SHARED_TIMINGS:
+            shared.clear()
+        shared[key] = schedule, fire
+    return schedule, fire
 
 
 def compile_or_log(job: Job) -> Schedule | None:
