@@ -32,11 +32,15 @@ FORCE_KILL_BY_POLICY = {Concurrency.CANCEL_OTHER: False, Concurrency.REPLACE: Tr
 """The policies by which a new run kills the runs in flight. True means without a grace period."""
 NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 """Policies by which a new run replaces a queued one."""
+MAX_RELEASED_JOBS = 128
+"""How many of the jobs that wait for room on a node are tried in one step."""
 
 
 def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Start the queued runs that can start, in priority order, while the step has room."""
     queue = scheduler.queue
+    for node in [*filter(scheduler.load.accepts_queued_runs, queue.throttled)]:
+        queue.release_throttled(node, MAX_RELEASED_JOBS)
     if queue.changed:
         _skip_runs_of_disabled_jobs(scheduler, step, now)
     _end_expired(scheduler, step, now)
@@ -140,9 +144,14 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         return False
     nodes, missing = find_nodes(scheduler, job, placeholder)
     if missing is None:
+        if (busy_node := _find_busy_node(scheduler, job, nodes)) is not None:
+            scheduler.queue.throttle(job, busy_node, now)
+            return False
         scheduler.runs.dequeue(placeholder)
         scheduler.queue.note_turn(job.name)
         launch_run(scheduler, step, job, placeholder, nodes)
+        for node in nodes:
+            scheduler.load.note_dequeued(node)
         return True
     if missing.reason is not Reason.NO_TARGET:
         skip_queued_run(scheduler, step, placeholder, missing, now)
@@ -157,6 +166,13 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         return True
     scheduler.queue.set_aside(job.name)
     return False
+
+
+def _find_busy_node(scheduler: SchedulerState, job: Job, nodes: Sequence[str]) -> str | None:
+    """Return a node for which the job's queued run has to wait. Otherwise a node that returns after an outage would get
+    its whole backlog at once, and urgent runs would start behind it. Concurrency groups set a pace of their own."""
+    node = next((node for node in nodes if not scheduler.load.accepts_queued_runs(node)), None)
+    return None if node is None or job.concurrency_groups or scheduler.is_urgent(job) else node
 
 
 def _kill_in_flight(scheduler: SchedulerState, job: str, *, force: bool) -> None:
@@ -198,7 +214,7 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
         _finish_queued_run(
             scheduler, step, Blocker(Reason.OUTSIDE_WINDOW).apply_to(run, ExecutionState.MISSED, finished=now)
         )
-    else:  # A node has appeared, so the run only waits for other runs to end.
+    else:  # A node has appeared, so the run only waits for other runs.
         replace_execution(scheduler, step, Blocker(Reason.OVERLAP).apply_to(run, ExecutionState.QUEUED))
         scheduler.queue.check_again(job.name)
 
@@ -206,7 +222,10 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
 def _expired_without_leader(scheduler: SchedulerState, job: Job, deadline: TimeNs, now: TimeNs) -> bool:
     """Return whether a run's deadline passed while there was no leader, and nothing else has kept the run waiting."""
     paused = scheduler.pause is not None and scheduler.pause.covers(deadline)
-    return now - deadline > ON_TIME_TOLERANCE_NS and not paused and find_blocker(scheduler, job, new=False) is None
+    # Throttled runs can reach their deadlines in such numbers that a working leader notices some of them late.
+    if now - deadline <= ON_TIME_TOLERANCE_NS or paused or scheduler.queue.throttled:
+        return False
+    return find_blocker(scheduler, job, new=False) is None
 
 
 def skip_queued_run(scheduler: SchedulerState, step: Step, run: Execution, blocker: Blocker, now: TimeNs) -> None:

@@ -25,7 +25,7 @@ from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.start_failures import StartFailures
 from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.state.load import Load
+from dkronpy.core.planner.state.load import POLL_INTERVAL_NS, Load
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
@@ -203,6 +203,8 @@ class SchedulerState(JobDefinitions):
             times.append(observer_time)
         timers = (self.later_triggers, self.runs.retries, self.external_run_checks, self.queue.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
+        if self.queue.throttled:
+            times.append(now + POLL_INTERVAL_NS)
         if inbox.started:
             times.append(next(iter(inbox.started.values())).at + inbox.start_report_delay)
         if (fire := self.next_fire_at) is not None:

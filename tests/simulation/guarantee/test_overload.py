@@ -400,6 +400,49 @@ def test_a_new_leader_does_not_flood_the_nodes_with_old_fires() -> None:
     check_all(world)
 
 
+def with_queued_runs(wait: int) -> SlowWorld:
+    """Return a cluster whose slow node has just returned. Each of 100 jobs has two runs that wait for it."""
+    world = SlowWorld(3)
+    world.drained.add("n1")
+    world.take_lead()
+    for number in range(100):
+        name = f"queued-{number:02}"
+        world.put(Job(name, 0, schedule="@manually", wait_for_target=wait, priority=5 if number == 99 else 0))
+        for _ in range(2):
+            world.trigger(name)
+    world.advance(2 * SECOND)
+    world.starts["n1"] = 1
+    world.drained.clear()
+    return world
+
+
+@pytest.mark.parametrize("changes_leader", [False, True])
+@pytest.mark.parametrize("wait", [5, 600])
+def test_the_backlog_of_a_returning_node_delays_no_urgent_run(wait: int, changes_leader: bool) -> None:
+    world = with_queued_runs(wait * SECOND)
+    world.put(Job("urgent", 0, schedule="* * * * * *", notify=URGENT))
+    world.advance(2 * SECOND)
+    assert len(world.delays("queued-99")) == 2
+    if changes_leader:
+        world.crash()
+        world.take_lead()
+    world.advance(23 * SECOND)
+    assert len(world.delays("queued")) == 200
+    assert len(world.delays("urgent")) >= 24
+    # The whole backlog takes 20 s. A new leader sends the unstarted dispatches again, not in their original order.
+    assert max(world.delays("urgent")) <= (2000 if changes_leader else 1200) * MILLISECOND
+
+
+def test_fires_do_not_starve_the_backlog_of_a_returning_node() -> None:
+    world = with_queued_runs(600 * SECOND)
+    for number in range(12):
+        world.put(Job(f"urgent-{number}", 0, schedule="* * * * * *", notify=URGENT))
+    world.advance(10 * SECOND)
+    busy_since = world.now
+    world.advance(20 * SECOND)
+    assert len(world.delays("queued", busy_since)) >= 6
+
+
 def test_an_edit_loses_no_fire_of_the_second_in_which_the_last_leader_stopped() -> None:
     world = SlowWorld(3)
     world.take_lead()
@@ -535,6 +578,24 @@ def test_every_fire_has_one_outcome_with_new_leaders_edits_pauses_chains_and_bac
     runs = Counter(each.job for each in world.history.values() if each.state is ExecutionState.SUCCESS)
     paused = sum(each.job == "child" and each.reason == Reason.PAUSED for each in world.history.values())
     assert runs["child"] + paused == runs["parent"]
+
+
+@pytest.mark.parametrize("seed", seeds(3, full=60))
+def test_every_fire_has_one_outcome_when_a_slow_node_leaves_and_returns(seed: int) -> None:
+    world = CrashingWorld(7500 + seed)
+    world.take_lead()
+    for job in mixed_jobs(world):
+        world.put(job)
+    for number in range(6):
+        world.drained.symmetric_difference_update({"n1"})
+        run(world, world.rng.randint(2, 9))
+        world.put(world.rng.choice(mixed_jobs(world)))
+        if number in (1, 2):
+            world.pause(number == 1)
+    world.finish()
+    assert any(each.waited_for == Reason.NO_TARGET for each in world.history.values())
+    for name, edits in world.store.edits.items():
+        check_counts(world, name, edits)
 
 
 @pytest.mark.parametrize("seed", seeds(4, full=200))

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_left
-from collections import defaultdict
+from collections import defaultdict, deque
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
@@ -31,7 +31,7 @@ HEADROOM_FACTOR: Final = 5
 STALL_NS: Final = 5 * SECOND
 """A node or a leader that has got nothing done for this long is not busy, but has a fault."""
 POLL_INTERVAL_NS: Final = 30 * MILLISECOND
-"""How often the leader looks for room while it holds fires back."""
+"""How often the leader looks for room while it holds fires or queued runs back."""
 MAX_EDIT_TURNS: Final = 100
 EDIT_TURNS_PER_SECOND: Final = 4
 """`Load._edit_turns` grows at this rate, up to `MAX_EDIT_TURNS`."""
@@ -68,6 +68,9 @@ class _NodeQueue:
     moved_at: TimeNs = 0
     keys: list[ExecutionKey] = field(default_factory=list[ExecutionKey])
     recent_starts: float = 0
+    total_starts: int = 0
+    dequeued: deque[int] = field(default_factory=lambda: deque(maxlen=MIN_NODE_QUEUE_DISPATCHES))
+    """For the latest runs that came from the leader's queue, the value of `total_starts` at which each has started."""
 
 
 class Load:
@@ -123,6 +126,7 @@ class Load:
             # A node starts its dispatches in order, so a start that hangs is dropped once later ones have passed it.
             started = bisect_left(queue.keys, True, key=self._awaits_start)
             del queue.keys[:started]
+            queue.total_starts += started
             queue.recent_starts = queue.recent_starts * math.exp(-elapsed / NODE_QUEUE_NS) + started
             if started:
                 queue.moved_at = now
@@ -152,6 +156,18 @@ class Load:
             queue.moved_at = self._now
         queue.keys.append(key)
         self._check_node(node, queue)
+
+    def note_dequeued(self, node: str) -> None:
+        """Note that the node's latest dispatch was a queued run."""
+        queue = self._queues[node]
+        queue.dequeued.append(queue.total_starts + len(queue.keys))
+
+    def accepts_queued_runs(self, node: str) -> bool:
+        """Return whether the node may get a queued run. A busy node gets some too, or fires could starve the queue."""
+        if node not in self.busy.nodes:
+            return True
+        queue = self._queues[node]
+        return len(queue.dequeued) < MIN_NODE_QUEUE_DISPATCHES or queue.dequeued[0] <= queue.total_starts
 
     def _check_node(self, node: str, queue: _NodeQueue) -> None:
         excess = len(queue.keys) - MIN_NODE_QUEUE_DISPATCHES - queue.recent_starts

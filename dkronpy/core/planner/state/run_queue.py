@@ -23,12 +23,13 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 PRIORITY_AGING_INTERVAL_NS = 600 * SECOND
 """A run's priority rises by one each time that it has waited this long, so that every run starts eventually."""
+_Rank = tuple[int, int, int, str]
 
 
 class _Place(NamedTuple):
     """A job's place in the line for some concurrency groups. Its `rank` is valid until `ages_at`."""
 
-    rank: tuple[int, int, int, str]
+    rank: _Rank
     job: str
     concurrency_groups: tuple[str, ...]
     ages_at: TimeNs
@@ -47,6 +48,8 @@ class RunQueue:
         """A heap of (deadline, job, group) for runs that wait for a node. It may hold runs that have left the queue."""
         self.to_check: dict[str, None] = {}
         self._set_aside: set[str] = set()
+        self.throttled: dict[str, list[_Rank]] = {}
+        """For each busy node, a heap of the jobs that were set aside because of it. It may hold outdated entries."""
         self._places: dict[str, _Place] = {}
         self._lines: dict[tuple[str, ...], list[_Place]] = {}
         """A sorted line for each combination of concurrency groups. Jobs that need no slot are under `()`."""
@@ -107,7 +110,7 @@ class RunQueue:
     def nodes_changed(self) -> None:
         """Check all queued runs again, because nodes have joined, left or changed."""
         self.to_check = dict.fromkeys(self.by_job)
-        for index in (self._set_aside, self._places, self._lines):
+        for index in (self._set_aside, self.throttled, self._places, self._lines):
             index.clear()
         self.changed = True
 
@@ -115,6 +118,21 @@ class RunQueue:
         """Skip a job that was checked, until `check_again` or `nodes_changed`."""
         del self.to_check[job]
         self._set_aside.add(job)
+
+    def throttle(self, job: Job, node: str, now: TimeNs) -> None:
+        """Set a job aside until the busy node has room for it."""
+        self.set_aside(job.name)
+        heapq.heappush(self.throttled.setdefault(node, []), self.rank(job, now))
+
+    def release_throttled(self, node: str, limit: int) -> None:
+        """Check up to `limit` of the jobs that wait for room on this node, those with the best ranks."""
+        ranks = self.throttled[node]
+        while ranks and limit:
+            if (job := heapq.heappop(ranks)[-1]) in self._set_aside:
+                self.check_again(job)
+                limit -= 1
+        if not ranks:
+            del self.throttled[node]
 
     def line_up(self, job: Job, concurrency_groups: tuple[str, ...], now: TimeNs) -> None:
         """Let a job that was checked wait for its turn at a slot in one of these groups."""
@@ -180,7 +198,7 @@ class RunQueue:
         self._turns += 1
         self._last_turn[job] = self._turns
 
-    def rank(self, job: Job, now: TimeNs) -> tuple[int, int, int, str]:
+    def rank(self, job: Job, now: TimeNs) -> _Rank:
         """Return the sort key of the job's oldest queued run. The smallest starts first: by priority, then the job
         whose last turn was longest ago, then the run that has waited longest."""
         first = self.by_job[job.name][0]
