@@ -180,6 +180,11 @@ class ReplicationContext:
     def members(self) -> list[PeerStatus]:
         return [self.me, *self.peers]
 
+    @property
+    def is_coordinator(self) -> bool:
+        """Whether this server does the cluster-wide tasks, as the working member with the first name."""
+        return all(self.name < peer.name for peer in self.peers if peer.has_quorum)
+
     def rpc_addresses(self) -> dict[str, str]:
         """Return the other voters with their RPC addresses; "" if unknown."""
         known = self.membership.addresses | self.probe.addresses

@@ -74,17 +74,13 @@ class EtcdMaintenance:
             else:
                 self._context.set_warning(description, "")
 
-    def _is_coordinator(self) -> bool:
-        """Return whether this server does the cluster-wide tasks, as the working member with the first name."""
-        return all(self._context.name < peer.name for peer in self._context.peers if peer.has_quorum)
-
     async def _compact(self, state: rules.EtcdState) -> None:
         now = time.monotonic()
         self._revisions.append((now, state.revision))
         is_short_of_space = rules.is_short_of_space(state, self._quota)
         retention = LOW_SPACE_RETENTION_SECONDS if is_short_of_space else REVISION_RETENTION_SECONDS
         old = [revision for at, revision in self._revisions if at <= now - retention]
-        if old and now - self._compacted_at >= retention and self._is_coordinator():
+        if old and now - self._compacted_at >= retention and self._context.is_coordinator:
             await self._context.etcd.client.compact(old[-1])
             self._compacted_at = now
 
@@ -105,7 +101,8 @@ class EtcdMaintenance:
 
     async def _clear_space_alarm(self, state: rules.EtcdState) -> None:
         states = [member.etcd for member in self._context.members if member.etcd is not None]
-        if state.full and self._is_coordinator() and not any(rules.is_near_quota(each, self._quota) for each in states):
+        has_space = not any(rules.is_near_quota(each, self._quota) for each in states)
+        if state.full and has_space and self._context.is_coordinator:
             await self._context.etcd.client.clear_space_alarms()
             log.warning("etcd has free space again")
 

@@ -38,6 +38,8 @@ MAX_HEALTHY_LAG_SECONDS: Final = 20.0
 _FAST_POLL_PERIOD_SECONDS: Final = 10.0
 """How long a server polls faster after it has lost its store."""
 _MAX_RESTART_DELAY_SECONDS: Final = 10.0
+_COMMITS_AFTER_MOVE: Final = 5
+"""How many commits must follow a change of addresses before etcd restarts. The leader commits at least every second."""
 
 
 @dataclass(eq=False, repr=False)
@@ -52,6 +54,7 @@ class MemberSupervisor:
 
     def __post_init__(self) -> None:
         self._proxy = RedirectProxy(self._routes)
+        self._revision_after_move = 0
         self._stall_detector = consistency.StallDetector(self._context)
         self._deadlock_detector = consistency.ElectionDeadlockDetector(self._context)
         self._started_at = self._last_quorum_at = time.monotonic()
@@ -131,6 +134,8 @@ class MemberSupervisor:
                 log.log(logging.WARNING if self._crashes == 1 else logging.DEBUG, "%s", context.etcd_error)
             if now >= self._next_start and (self._joining or context.directory.has_etcd_data()):
                 program = await context.etcd.select_program(context.membership)
+                if self._needs_proxy():
+                    await self._proxy.open()
                 await context.etcd.start(program, context.membership, proxy=self._proxy.url)
         except (ReplicationError, OSError) as error:
             context.etcd_error = f"can't start etcd: {error}"
@@ -150,9 +155,6 @@ class MemberSupervisor:
             return None
         context.save_membership(replace(context.membership, settled=True))
         self._joining = False
-        await self._membership_manager.correct_addresses()
-        if self._proxy.url and not rules.needs_redirect_proxy(context.me, context.probe.others, context.membership):
-            self._proxy.retire()
         if not context.store.has_backend:
             unresponsive = {*context.membership.voters} - {member.name for member in context.members}
             is_starting = time.monotonic() - self._started_at < STARTUP_PEER_WAIT_SECONDS
@@ -166,6 +168,10 @@ class MemberSupervisor:
             return reason if await self._membership_manager.leave(permanently=True) else None
         if not context.store.has_backend:
             self._use_store(await context.etcd.client.open_store())
+        if context.is_coordinator:  # etcd drops a change of its members while another is in progress.
+            await self._membership_manager.correct_addresses()
+        if self._proxy.url:
+            await self._retire_proxy_if_done()
         context.set_problem(self._describe_problem())
         return None
 
@@ -192,6 +198,9 @@ class MemberSupervisor:
             raise ReplicationError(f"this server can't join: {context.etcd_error}; {fix}")
         if not (self._joining or context.directory.has_etcd_data()):
             return "the data of this server's etcd is gone"
+        if self._proxy.url and context.membership.settled and context.etcd_state is not None:
+            # etcd may have recorded new addresses before it lost the quorum. The proxy and the certificate need them.
+            await self._membership_manager.refresh()
         if (working_peer := next((peer for peer in context.peers if peer.has_quorum), None)) is not None:
             check = peer_probe.MembershipCheck(context.membership.seat, ready=context.etcd_state is not None)
             reply = await context.probe.request(working_peer.name, check)
@@ -202,7 +211,7 @@ class MemberSupervisor:
             )
         else:
             await self._report_missing_quorum()
-        if rules.needs_redirect_proxy(context.me, context.probe.others, context.membership):
+        if self._needs_proxy():
             await self._proxy.open()
             await self._restart_if_outdated()
         elif time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS:
@@ -267,6 +276,21 @@ class MemberSupervisor:
         else:
             if etcd.process.is_running and etcd.is_outdated(program, self._proxy.url):
                 await etcd.stop(kill=True)
+
+    def _needs_proxy(self) -> bool:
+        context = self._context
+        return rules.needs_redirect_proxy(context.me, context.probe.others, context.membership)
+
+    async def _retire_proxy_if_done(self) -> None:
+        """Let etcd restart without the proxy, once it would restart with the new addresses. etcd only writes to disk
+        that a change is committed when later commits follow."""
+        if self._needs_proxy():
+            self._revision_after_move = 0
+            return
+        revision = await self._context.etcd.client.linearizable_revision()
+        self._revision_after_move = self._revision_after_move or revision
+        if revision >= self._revision_after_move + _COMMITS_AFTER_MOVE:
+            self._proxy.retire()
 
     def _routes(self) -> dict[str, str]:
         """Map every URL under which etcd may know a member to the member's current URL."""

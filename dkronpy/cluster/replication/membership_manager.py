@@ -44,7 +44,10 @@ class MembershipManager:
             seen_versions.append(context.membership.version)
         addresses = {name: address for name, address in known.items() if name in names}
         version = versions.oldest_version(seen_versions) or context.membership.version
+        have_changed = members != context.membership.seats
         context.save_membership(replace(context.membership, seats=members, addresses=addresses, version=version))
+        if have_changed:  # Later calls may fail until peers can reach this member at its new address.
+            context.etcd.renew_certificate(context.membership)
         return members
 
     async def _fetch_current_members(self) -> Sequence[EtcdMember]:

@@ -344,9 +344,11 @@ def is_next_for_maintenance(me: PeerStatus, others: Sequence[PeerStatus]) -> boo
 
 def needs_redirect_proxy(me: PeerStatus, others: Sequence[PeerStatus], membership: Membership) -> bool:
     """Return whether both this member and a peer have new addresses. If only one member has moved, no proxy is needed:
-    Raft's messages use the connections that the moved member opens."""
+    Raft's messages use the connections that the moved member opens.
+
+    A member at another's address knows that both have moved, even before it hears from any peer."""
     moved = _find_moved_members([me, *find_peers(me, others)], membership)
-    return me in moved and len(moved) > 1
+    return me in moved and (len(moved) > 1 or any(seat.url == me.url for seat in membership.seats))
 
 
 def may_correct_addresses(members: Sequence[PeerStatus], membership: Membership) -> bool:
@@ -354,7 +356,8 @@ def may_correct_addresses(members: Sequence[PeerStatus], membership: Membership)
     another, they all have to be connected first, because a redirect proxy briefly still leads to the previous owner."""
     moved = [member for member in _find_moved_members(members, membership) if not member.etcd_down]
     previous_urls = {seat.url for seat in membership.seats if any(seat.name == member.name for member in moved)}
-    return all(member.has_quorum for member in moved) or previous_urls.isdisjoint(member.url for member in moved)
+    are_connected = all(member.has_quorum and member.serving for member in moved)
+    return are_connected or previous_urls.isdisjoint(member.url for member in moved)
 
 
 def _find_moved_members(members: Sequence[PeerStatus], membership: Membership) -> list[PeerStatus]:

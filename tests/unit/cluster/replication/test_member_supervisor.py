@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -73,3 +74,12 @@ async def test_a_server_that_has_left_without_a_response_may_still_rejoin() -> N
     supervisor._context.save_membership = saved.append
     await supervisor._step_with_quorum()
     assert not any(membership.settled for membership in saved)
+
+
+async def test_etcd_keeps_its_proxy_until_commits_have_followed_the_new_addresses() -> None:
+    supervisor = joining("")
+    supervisor._proxy.url = "http://proxy"
+    supervisor._context.etcd.client = SimpleNamespace(linearizable_revision=AsyncMock(side_effect=[40, 41, 45]))
+    for expected in ("http://proxy", "http://proxy", ""):
+        await supervisor._retire_proxy_if_done()
+        assert supervisor._proxy.url == expected

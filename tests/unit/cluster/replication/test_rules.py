@@ -171,12 +171,14 @@ def test_only_two_members_that_have_both_moved_need_a_detour():
     assert rules.needs_redirect_proxy(moved[0], [moved[1]], THREE)
     assert not rules.needs_redirect_proxy(moved[0], [member("s3")], THREE)
     assert not rules.needs_redirect_proxy(member("s3"), moved, THREE)
+    assert rules.needs_redirect_proxy(member("s1", url="https://old2"), [], THREE)
 
 
 def test_swapped_addresses_are_recorded_once_both_members_are_connected():
-    s1, s3 = member("s1", url="https://old2"), member("s3")
+    s1, s3 = member("s1", url="https://old2", serving=True), member("s3")
     assert not rules.may_correct_addresses([s1, member("s2", None, url="https://old1"), s3], THREE)
-    assert rules.may_correct_addresses([s1, member("s2", url="https://old1"), s3], THREE)
+    assert not rules.may_correct_addresses([s1, member("s2", url="https://old1"), s3], THREE)
+    assert rules.may_correct_addresses([s1, member("s2", url="https://old1", serving=True), s3], THREE)
     assert rules.may_correct_addresses([s1, member("s2", None, url="https://old1", etcd_down=True), s3], THREE)
     assert rules.may_correct_addresses([member("s1"), member("s2", None, url="https://new2"), s3], THREE)
 
