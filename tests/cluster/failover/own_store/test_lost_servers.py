@@ -66,12 +66,18 @@ def test_a_dead_server_is_replaced_and_another_is_removed(three: Cluster) -> Non
     assert "no node 's4'" in s2.dkron("cluster", "remove", "s4", code=3)
     assert "nothing to recover" in s2.dkron("cluster", "recover", f"--data-dir={s2.data}", "--yes", code=1)
 
+    # Results that s1 has not reported would be lost with its disk, and a busy machine has no gap between two fires.
+    s2.call("POST", "/v1/nodes/s1/drain")
+    drained = int(time.time()) + 2
+    assert three.judge(since, drained).missed == []
+    assert three.disagreements(since, drained) == []
     lose(s1)
     until(lambda: "the store lacks s1," in s2.problems() and "s3" not in s2.problems(), 60, "s2 warns")
     assert "Servers that may fail: 0" in s2.dkron("cluster", "status", "--format=pretty")
     shutil.rmtree(s1.data)
     s1.gossip_port, s1.rpc_port, s1.etcd_port = free_port(), free_port(), free_port()
     three.start()
+    s1.call("POST", "/v1/nodes/s1/undrain")
     assert "Servers that may fail: 1" in s1.dkron("cluster", "status", "--format=pretty")
 
     lose(s3)
