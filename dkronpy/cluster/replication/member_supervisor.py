@@ -17,9 +17,9 @@ from dkronpy.cluster.replication import consistency, diagnostics, peer_probe, ru
 from dkronpy.cluster.replication.context import FAST_POLL_INTERVAL_SECONDS, POLL_INTERVAL_SECONDS, ReplicationContext
 from dkronpy.cluster.replication.data_directory import ReplicationError
 from dkronpy.cluster.replication.etcd.process import MEMBER_MISMATCH_MESSAGE, MEMBER_REMOVED_MESSAGE
-from dkronpy.cluster.replication.etcd.redirect_proxy import RedirectProxy
 from dkronpy.cluster.replication.maintenance import EtcdMaintenance
 from dkronpy.cluster.replication.membership_manager import MembershipManager
+from dkronpy.cluster.replication.redirection import Redirection
 from dkronpy.cluster.replication.snapshots import read_progress_from_disk
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import Store, StoreUnavailableError
@@ -38,8 +38,6 @@ MAX_HEALTHY_LAG_SECONDS: Final = 20.0
 _FAST_POLL_PERIOD_SECONDS: Final = 10.0
 """How long a server polls faster after it has lost its store."""
 _MAX_RESTART_DELAY_SECONDS: Final = 10.0
-_COMMITS_AFTER_MOVE: Final = 5
-"""How many commits must follow a change of addresses before etcd restarts. The leader commits at least every second."""
 
 
 @dataclass(eq=False, repr=False)
@@ -53,8 +51,7 @@ class MemberSupervisor:
     _on_voters_changed: Callable[[], None]
 
     def __post_init__(self) -> None:
-        self._proxy = RedirectProxy(self._routes)
-        self._revision_after_move = 0
+        self._redirection = Redirection(self._context)
         self._stall_detector = consistency.StallDetector(self._context)
         self._deadlock_detector = consistency.ElectionDeadlockDetector(self._context)
         self._started_at = self._last_quorum_at = time.monotonic()
@@ -68,7 +65,7 @@ class MemberSupervisor:
         context = self._context
         try:
             async with asyncio.TaskGroup() as group:
-                maintenance = EtcdMaintenance(context, self._membership_manager, lambda: self._proxy.url)
+                maintenance = EtcdMaintenance(context, self._membership_manager, lambda: self._redirection.proxy.url)
                 comparison = consistency.compare_periodically(context)
                 maintaining = start_critical_task(group, maintenance.run(), "the maintenance of etcd")
                 comparing = start_critical_task(group, comparison, "the comparison of the members")
@@ -83,7 +80,7 @@ class MemberSupervisor:
             context.progress_on_disk = None
             context.differing_peers = ()
             context.is_deadlocked = False
-            await self._proxy.close()
+            await self._redirection.proxy.close()
         return reason
 
     async def _step(self) -> str | None:
@@ -134,9 +131,8 @@ class MemberSupervisor:
                 log.log(logging.WARNING if self._crashes == 1 else logging.DEBUG, "%s", context.etcd_error)
             if now >= self._next_start and (self._joining or context.directory.has_etcd_data()):
                 program = await context.etcd.select_program(context.membership)
-                if self._needs_proxy():
-                    await self._proxy.open()
-                await context.etcd.start(program, context.membership, proxy=self._proxy.url)
+                await self._redirection.open_if_needed()
+                await context.etcd.start(program, context.membership, proxy=self._redirection.proxy.url)
         except (ReplicationError, OSError) as error:
             context.etcd_error = f"can't start etcd: {error}"
 
@@ -170,8 +166,7 @@ class MemberSupervisor:
             self._use_store(await context.etcd.client.open_store())
         if context.is_coordinator:  # etcd drops a change of its members while another is in progress.
             await self._membership_manager.correct_addresses()
-        if self._proxy.url:
-            await self._retire_proxy_if_done()
+        await self._redirection.retire_if_done()
         context.set_problem(self._describe_problem())
         return None
 
@@ -198,7 +193,7 @@ class MemberSupervisor:
             raise ReplicationError(f"this server can't join: {context.etcd_error}; {fix}")
         if not (self._joining or context.directory.has_etcd_data()):
             return "the data of this server's etcd is gone"
-        if self._proxy.url and context.membership.settled and context.etcd_state is not None:
+        if self._redirection.proxy.url and context.membership.settled and context.etcd_state is not None:
             # etcd may have recorded new addresses before it lost the quorum. The proxy and the certificate need them.
             await self._membership_manager.refresh()
         if (working_peer := next((peer for peer in context.peers if peer.has_quorum), None)) is not None:
@@ -211,10 +206,8 @@ class MemberSupervisor:
             )
         else:
             await self._report_missing_quorum()
-        if self._needs_proxy():
-            await self._proxy.open()
-            await self._restart_if_outdated()
-        elif time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS:
+        needs_proxy = await self._redirection.open_if_needed()
+        if needs_proxy or time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS:
             await self._restart_if_outdated()
         return None
 
@@ -274,26 +267,5 @@ class MemberSupervisor:
         except ReplicationError as error:
             self._context.etcd_error = str(error)
         else:
-            if etcd.process.is_running and etcd.is_outdated(program, self._proxy.url):
+            if etcd.process.is_running and etcd.is_outdated(program, self._redirection.proxy.url):
                 await etcd.stop(kill=True)
-
-    def _needs_proxy(self) -> bool:
-        context = self._context
-        return rules.needs_redirect_proxy(context.me, context.probe.others, context.membership)
-
-    async def _retire_proxy_if_done(self) -> None:
-        """Let etcd restart without the proxy, once it would restart with the new addresses. etcd only writes to disk
-        that a change is committed when later commits follow."""
-        if self._needs_proxy():
-            self._revision_after_move = 0
-            return
-        revision = await self._context.etcd.client.linearizable_revision()
-        self._revision_after_move = self._revision_after_move or revision
-        if revision >= self._revision_after_move + _COMMITS_AFTER_MOVE:
-            self._proxy.retire()
-
-    def _routes(self) -> dict[str, str]:
-        """Map every URL under which etcd may know a member to the member's current URL."""
-        urls = {peer.name: peer.url for peer in self._context.peers}
-        recorded = {member.url: urls.get(member.name, member.url) for member in self._context.membership.seats}
-        return {url: url for url in urls.values()} | recorded

@@ -183,17 +183,15 @@ class MembershipManager:
 
     async def correct_addresses(self) -> None:
         """Update the URLs in etcd of the members whose addresses have changed."""
-        if not rules.may_correct_addresses(self._context.members, self._context.membership):
-            return
-        client = self._context.etcd.client
-        urls = {server.name: server.url for server in self._context.members}
-        for name, url in urls.items():
-            members = self._context.membership.seats
-            member = next((member for member in members if member.name == name and member.url != url), None)
-            if member is not None:
-                for earlier in members:
-                    if earlier.url == url:  # no two members may have the same URL
-                        await client.update_peer_url(earlier, f"unix://{earlier.id:x}:0")
-                await client.update_peer_url(member, url)
-                log.info("the etcd of %s has moved to %s", name, url)
-                await self.refresh()
+        context = self._context
+        for server in rules.find_recordable_moves(context.members, context.membership):
+            seats = context.membership.seats  # The previous iteration has refreshed them.
+            seat = next((seat for seat in seats if seat.name == server.name and seat.url != server.url), None)
+            if seat is None:
+                continue
+            for earlier in seats:
+                if earlier.url == server.url:  # No two members may have the same URL.
+                    await context.etcd.client.update_peer_url(earlier, f"unix://{earlier.id:x}:0")
+            await context.etcd.client.update_peer_url(seat, server.url)
+            log.info("the etcd of %s has moved to %s", server.name, server.url)
+            await self.refresh()

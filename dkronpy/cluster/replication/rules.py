@@ -351,13 +351,14 @@ def needs_redirect_proxy(me: PeerStatus, others: Sequence[PeerStatus], membershi
     return me in moved and (len(moved) > 1 or any(seat.url == me.url for seat in membership.seats))
 
 
-def may_correct_addresses(members: Sequence[PeerStatus], membership: Membership) -> bool:
-    """Return whether etcd may record the members' new addresses now. If an address passes from one running member to
+def find_recordable_moves(members: Sequence[PeerStatus], membership: Membership) -> list[PeerStatus]:
+    """Return the members whose new addresses etcd may record now. If an address passes from one running member to
     another, they all have to be connected first, because a redirect proxy briefly still leads to the previous owner."""
-    moved = [member for member in _find_moved_members(members, membership) if not member.etcd_down]
-    previous_urls = {seat.url for seat in membership.seats if any(seat.name == member.name for member in moved)}
-    are_connected = all(member.has_quorum and member.serving for member in moved)
-    return are_connected or previous_urls.isdisjoint(member.url for member in moved)
+    moved = _find_moved_members(members, membership)
+    running = [member for member in moved if not member.etcd_down]
+    previous_urls = {seat.url for seat in membership.seats if any(seat.name == member.name for member in running)}
+    are_connected = all(member.has_quorum and member.serving for member in running)
+    return moved if are_connected or previous_urls.isdisjoint(member.url for member in running) else []
 
 
 def _find_moved_members(members: Sequence[PeerStatus], membership: Membership) -> list[PeerStatus]:

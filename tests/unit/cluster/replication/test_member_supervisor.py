@@ -77,9 +77,9 @@ async def test_a_server_that_has_left_without_a_response_may_still_rejoin() -> N
 
 
 async def test_etcd_keeps_its_proxy_until_commits_have_followed_the_new_addresses() -> None:
-    supervisor = joining("")
-    supervisor._proxy.url = "http://proxy"
-    supervisor._context.etcd.client = SimpleNamespace(linearizable_revision=AsyncMock(side_effect=[40, 41, 45]))
+    redirection = joining("")._redirection
+    redirection.proxy.url = "http://proxy"
+    redirection._context.etcd.client = SimpleNamespace(linearizable_revision=AsyncMock(side_effect=[40, 41, 45]))
     for expected in ("http://proxy", "http://proxy", ""):
-        await supervisor._retire_proxy_if_done()
-        assert supervisor._proxy.url == expected
+        await redirection.retire_if_done()
+        assert redirection.proxy.url == expected

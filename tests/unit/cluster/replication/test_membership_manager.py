@@ -1,8 +1,9 @@
-"""`dkron cluster remove` says what has really happened, even if etcd fails the request."""
+"""A server keeps track of etcd's members, even if a request to change them fails."""
 
 from __future__ import annotations
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -36,7 +37,7 @@ def server(etcd):
 
     context = SimpleNamespace(
         membership=Membership(StoreStage.MEMBER, seats=etcd.members),
-        etcd=SimpleNamespace(client=etcd),
+        etcd=SimpleNamespace(client=etcd, renew_certificate=Mock()),
         probe=SimpleNamespace(addresses={}),
         members=[],
         probe_all_servers=probe_all_servers,
@@ -58,3 +59,15 @@ async def test_a_removal_that_keeps_failing_has_an_unknown_outcome(monkeypatch):
     with pytest.raises(OutcomeUnknownError, match=r"dkron cluster status.*s3"):
         await membership_manager.MembershipManager(context).remove("s3")
     assert context.membership.voters == ["s1", "s2", "s3"]
+
+
+async def test_the_certificate_is_renewed_as_soon_as_an_address_has_changed():
+    etcd = ElectingEtcd(carries_out=False)
+    context = server(etcd)
+    manager = membership_manager.MembershipManager(context)
+    await manager.refresh()
+    context.etcd.renew_certificate.assert_not_called()
+    etcd.members = (EtcdMember(1, "s1", "https://new"), *etcd.members[1:])
+    await manager.refresh()
+    (membership,) = context.etcd.renew_certificate.call_args.args
+    assert membership.seats == etcd.members

@@ -176,11 +176,11 @@ def test_only_two_members_that_have_both_moved_need_a_detour():
 
 def test_swapped_addresses_are_recorded_once_both_members_are_connected():
     s1, s3 = member("s1", url="https://old2", serving=True), member("s3")
-    assert not rules.may_correct_addresses([s1, member("s2", None, url="https://old1"), s3], THREE)
-    assert not rules.may_correct_addresses([s1, member("s2", url="https://old1"), s3], THREE)
-    assert rules.may_correct_addresses([s1, member("s2", url="https://old1", serving=True), s3], THREE)
-    assert rules.may_correct_addresses([s1, member("s2", None, url="https://old1", etcd_down=True), s3], THREE)
-    assert rules.may_correct_addresses([member("s1"), member("s2", None, url="https://new2"), s3], THREE)
+    assert not rules.find_recordable_moves([s1, member("s2", None, url="https://old1"), s3], THREE)
+    assert not rules.find_recordable_moves([s1, member("s2", url="https://old1"), s3], THREE)
+    assert rules.find_recordable_moves([s1, member("s2", url="https://old1", serving=True), s3], THREE)
+    assert rules.find_recordable_moves([s1, member("s2", None, url="https://old1", etcd_down=True), s3], THREE)
+    assert rules.find_recordable_moves([member("s1"), member("s2", None, url="https://new2"), s3], THREE)
 
 
 @pytest.mark.parametrize(
