@@ -38,6 +38,15 @@ def lose(*servers: ClusterNode) -> None:
         server.clean_up()
 
 
+def drain(cluster: Cluster, since: int, *servers: ClusterNode) -> None:
+    """Wait until these servers have no runs that could be lost. A busy machine has no gap between two fires."""
+    for server in servers:
+        server.call("POST", f"/v1/nodes/{server.name}/drain")
+    drained = int(time.time()) + 2
+    assert cluster.judge(since, drained).missed == []
+    assert cluster.disagreements(since, drained) == []
+
+
 def jobs_run(cluster: Cluster) -> None:
     now = time.time()
     assert_soon(lambda: any(cluster.lines(now, now + 200)), 90, "jobs run")
@@ -66,11 +75,7 @@ def test_a_dead_server_is_replaced_and_another_is_removed(three: Cluster) -> Non
     assert "no node 's4'" in s2.dkron("cluster", "remove", "s4", code=3)
     assert "nothing to recover" in s2.dkron("cluster", "recover", f"--data-dir={s2.data}", "--yes", code=1)
 
-    # Results that s1 has not reported would be lost with its disk, and a busy machine has no gap between two fires.
-    s2.call("POST", "/v1/nodes/s1/drain")
-    drained = int(time.time()) + 2
-    assert three.judge(since, drained).missed == []
-    assert three.disagreements(since, drained) == []
+    drain(three, since, s1)
     lose(s1)
     until(lambda: "the store lacks s1," in s2.problems() and "s3" not in s2.problems(), 60, "s2 warns")
     assert "Servers that may fail: 0" in s2.dkron("cluster", "status", "--format=pretty")
@@ -80,6 +85,7 @@ def test_a_dead_server_is_replaced_and_another_is_removed(three: Cluster) -> Non
     s1.call("POST", "/v1/nodes/s1/undrain")
     assert "Servers that may fail: 1" in s1.dkron("cluster", "status", "--format=pretty")
 
+    drain(three, since, s3)
     lose(s3)
     until(lambda: status(s2, s3) == "failed", 60, "s3 counts as failed")
     s2.dkron("cluster", "remove", "s3")
@@ -101,6 +107,7 @@ def test_one_survivor_recovers_and_the_others_join_it(three: Cluster, table: dic
     s1, s2, s3 = three.servers
     since = int(time.time()) + 1
     jobs_run(three)
+    drain(three, since, s1, s2)
     lose(s1, s2)
     until(lambda: "quorum without s1, s2" in s3.logged(), 60, "the survivor says what to do")
     assert "add --yes" in s3.dkron("cluster", "recover", f"--data-dir={s3.data}", code=2)

@@ -7,7 +7,6 @@ import io
 import json
 import os
 import pty
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -144,12 +143,16 @@ def test_importing_again_mends_a_job_of_an_earlier_release(
     assert (jobs["x"], current["timezone"]) == (current, "Asia/Tokyo")
 
 
-def test_a_dry_run_shows_the_commands_and_the_fires_there(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
+def test_a_dry_run_shows_the_commands_and_the_fires_there(
+    dkron: Dkron, jobs: dict[str, Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("time.time_ns", lambda: 1_796_126_400 * 10**9)  # 2026-12-01T12:00:00Z
     told = dkron("import", "crontab", tab(tmp_path / "tab", "root a | b", "root c"), "--dry-run", "--format", "pretty")
     assert mentions(told.out, "created   a\n    cd ~root …\n    a | b\n")
     assert mentions(told.out, "! all jobs:…without tags")
-    assert "next fires, in cron: 20" in told.out  # the cron here is in Berlin, the server in New York
-    assert re.search(r"next fires, here: .*T02:30:00-0[45]:00", told.out)
+    # The cron here is in Berlin, and the server in New York.
+    assert "next fires, in cron: 2026-12-01T20:30:00-05:00" in told.out
+    assert "next fires, here:   2026-12-02T02:30:00-05:00" in told.out
     assert "its lines name users" in told.err
     assert mentions(told.err, "as root…job-users.conf")
     assert jobs == {}
