@@ -47,7 +47,7 @@ CREATION_BARE_CALLS = 7
 """The time allowed for creating each job, in bare calls. The jobs begin to fire when that time is up."""
 SAMPLE_JOBS = 3000
 CREATION_MARGIN = 1.6
-"""A burst needs all its jobs in time. So its allowance is the time that a sample of other jobs took, times this."""
+"""All jobs of a burst must exist before it is due, so the estimated time to create them is multiplied by this."""
 KEEPS_UP_SHARE = 0.97
 BURST_PATIENCE = 20
 """A burst is over when none of its calls has arrived for this many seconds."""

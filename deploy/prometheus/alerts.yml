@@ -171,11 +171,11 @@ groups:
           description: The leader can't write to its store, or lacks the processor time to keep up.
 
       - alert: DkronBehind
-        expr: max(dkron_cursor_lag_seconds{job="dkron"}) * on () group_right () max by (part) (dkron_bottleneck{job="dkron"} == 1)
+        expr: max by (part) (dkron_bottleneck{job="dkron"} == 1)
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The cluster is {{ $value | humanizeDuration }} behind, limited by its {{ $labels.part }}
+          summary: The cluster is behind, limited by its {{ $labels.part }}
           runbook: docs/guides/troubleshoot-cluster.md
           description: More runs are due than it can start. Run dkron status to see what to do.
 

@@ -23,8 +23,6 @@ tests:
   - name: the cluster is behind until it has caught up
     interval: 1m
     input_series:
-      - series: dkron_cursor_lag_seconds{job="dkron", instance="server-1:8080"}
-        values: 0 20 45 0
       - series: dkron_bottleneck{job="dkron", instance="server-1:8080", part="nodes"}
         values: 0 1 1 0
       - series: dkron_bottleneck{job="dkron", instance="server-1:8080", part="leader"}
@@ -36,7 +34,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, part: nodes}
             exp_annotations:
-              summary: The cluster is 45s behind, limited by its nodes
+              summary: The cluster is behind, limited by its nodes
               runbook: docs/guides/troubleshoot-cluster.md
               description: More runs are due than it can start. Run dkron status to see what to do.
       - {eval_time: 3m, alertname: DkronBehind}

@@ -20,7 +20,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.options.checks import PerformanceValue, parse_performance_data
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.state.load import Bottleneck
+from dkronpy.core.planner.state.load import OVERLOADED_AFTER_NS, Bottleneck
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 
@@ -115,9 +115,11 @@ class LeaderView:
 
     @property
     def bottleneck(self) -> Bottleneck | None:
-        """What limits the cluster, if it has more fires than it can handle."""
+        """What limits the cluster, if it has more fires or queued runs than it can handle."""
         load = self.scheduler.load
-        return load.bottleneck if load.is_overloaded else None
+        if load.is_overloaded:
+            return load.bottleneck
+        return Bottleneck.NODES if load.throttling_duration(self.now()) >= OVERLOADED_AFTER_NS else None
 
     def rows(self, limit: int | None = None) -> list[JobRow]:
         """Return the figures of all jobs except shadow jobs, or of the first `limit` of them."""

@@ -24,6 +24,7 @@ from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker,
 from dkronpy.core.planner.results import count_missed, replace_execution
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import find_blocker, launch_run
+from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs
@@ -34,11 +35,14 @@ NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 """Policies by which a new run replaces a queued one."""
 MAX_RELEASED_JOBS = 128
 """How many of the jobs that wait for room on a node are tried in one step."""
+_BUSY_NODES = Blocker(Reason.NO_TARGET, Obstacle(behind=Bottleneck.NODES))
 
 
 def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Start the queued runs that can start, in priority order, while the step has room."""
     queue = scheduler.queue
+    if queue.throttled and not scheduler.is_paused:
+        scheduler.load.note_throttled()
     for node in [*filter(scheduler.load.accepts_queued_runs, queue.throttled)]:
         queue.release_throttled(node, MAX_RELEASED_JOBS)
     if queue.changed:
@@ -143,8 +147,12 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
             _kill_in_flight(scheduler, job.name, force=FORCE_KILL_BY_POLICY[job.concurrency])
         return False
     nodes, missing = find_nodes(scheduler, job, placeholder)
+    is_marked_busy = placeholder.obstacle == _BUSY_NODES.detail
     if missing is None:
         if (busy_node := _find_busy_node(scheduler, job, nodes)) is not None:
+            if placeholder.reason == Reason.NO_TARGET and not is_marked_busy:
+                throttled = _BUSY_NODES.apply_to(placeholder, ExecutionState.QUEUED, not_before=placeholder.not_before)
+                replace_execution(scheduler, step, throttled)
             scheduler.queue.throttle(job, busy_node, now)
             return False
         scheduler.runs.dequeue(placeholder)
@@ -164,6 +172,9 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         replace_execution(scheduler, step, missing_nodes.waiting_placeholder(placeholder, missing, until))
         scheduler.queue.set_deadline(job.name, placeholder.group, until)
         return True
+    if is_marked_busy:  # The node has left again.
+        waiting = missing_nodes.waiting_placeholder(placeholder, missing, placeholder.not_before)
+        replace_execution(scheduler, step, waiting)
     scheduler.queue.set_aside(job.name)
     return False
 
@@ -210,22 +221,19 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
     _, missing = find_nodes(scheduler, job, run)
     if missing is not None and missing.reason is Reason.NO_TARGET:
         _finish_queued_run(scheduler, step, give_up_waiting(run, job, missing, now))
-    elif _expired_without_leader(scheduler, job, run.not_before, now):
-        _finish_queued_run(
-            scheduler, step, Blocker(Reason.OUTSIDE_WINDOW).apply_to(run, ExecutionState.MISSED, finished=now)
-        )
-    else:  # A node has appeared, so the run only waits for other runs.
-        replace_execution(scheduler, step, Blocker(Reason.OVERLAP).apply_to(run, ExecutionState.QUEUED))
-        scheduler.queue.check_again(job.name)
-
-
-def _expired_without_leader(scheduler: SchedulerState, job: Job, deadline: TimeNs, now: TimeNs) -> bool:
-    """Return whether a run's deadline passed while there was no leader, and nothing else has kept the run waiting."""
-    paused = scheduler.pause is not None and scheduler.pause.covers(deadline)
-    # Throttled runs can reach their deadlines in such numbers that a working leader notices some of them late.
-    if now - deadline <= ON_TIME_TOLERANCE_NS or paused or scheduler.queue.throttled:
-        return False
-    return find_blocker(scheduler, job, new=False) is None
+        return
+    was_paused = scheduler.pause is not None and scheduler.pause.covers(run.not_before)
+    could_start = not was_paused and find_blocker(scheduler, job, new=False) is None
+    # The run is missed if its deadline passed while no leader was planning. Comparing with `now` would also drop runs
+    # whose deadline a working leader handles late, because thousands expire at once.
+    if could_start and scheduler.planning_since - run.not_before > ON_TIME_TOLERANCE_NS:
+        missed = Blocker(Reason.OUTSIDE_WINDOW).apply_to(run, ExecutionState.MISSED, finished=now)
+        _finish_queued_run(scheduler, step, missed)
+        return
+    # A node has appeared in time, so the run only waits for other runs.
+    blocker = _BUSY_NODES if could_start and scheduler.load.is_throttling(now) else Blocker(Reason.OVERLAP)
+    replace_execution(scheduler, step, blocker.apply_to(run, ExecutionState.QUEUED))
+    scheduler.queue.check_again(job.name)
 
 
 def skip_queued_run(scheduler: SchedulerState, step: Step, run: Execution, blocker: Blocker, now: TimeNs) -> None:

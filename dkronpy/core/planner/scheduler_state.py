@@ -74,6 +74,8 @@ class SchedulerState(JobDefinitions):
         self.rng = rng
         self.now = now
         """The time of the last plan. It stands still when the clock goes back a little."""
+        self.planning_since = now
+        """The time of the first plan after the last gap, which may be due to a change of leader or a stall."""
         self.pause = snapshot.pause
         self.env = snapshot.env
         self.exclusions = Exclusions(snapshot.calendars)

@@ -10,17 +10,20 @@ from msgspec.structs import replace
 
 from dkronpy.api.runs.explain_words import explain_run
 from dkronpy.cluster.leader.renames import plan_last_step
+from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.core.model.outage import NotifySettings, Urgency
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import explain_reason
+from dkronpy.core.planner import queued
 from dkronpy.core.planner.due import fires
-from dkronpy.core.planner.state import load
+from dkronpy.core.planner.state import load, run_queue
 from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import PendingDispatch, Step
 from dkronpy.core.planner.timing import lanes, timeline
 from dkronpy.core.values.units import MILLISECOND, SECOND
+from dkronpy.features.alerts.watchdog.cluster_faults import behind_faults
 from tests.conftest import seeds
 from tests.simulation.core.test_backfills import done, wanted
 from tests.simulation.core.test_scheduling import check, owed, quiet, run
@@ -441,6 +444,77 @@ def test_fires_do_not_starve_the_backlog_of_a_returning_node() -> None:
     busy_since = world.now
     world.advance(20 * SECOND)
     assert len(world.delays("queued", busy_since)) >= 6
+
+
+def test_the_priority_of_a_run_rises_while_it_waits_for_a_busy_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(run_queue, "PRIORITY_AGING_INTERVAL_NS", 8 * SECOND)
+    monkeypatch.setattr(queued, "MAX_RELEASED_JOBS", 2)
+    world = SlowWorld(3)
+    world.drained.add("n1")
+    world.take_lead()
+    world.put(Job("old", 0, schedule="@manually", wait_for_target=600 * SECOND))
+    world.trigger("old")
+    world.advance(5 * SECOND)
+    for number in range(100):
+        world.put(Job(f"new-{number}", 0, schedule="@manually", wait_for_target=600 * SECOND, priority=1))
+        world.trigger(f"new-{number}")
+    world.advance(SECOND)
+    world.starts["n1"] = 1
+    world.drained.clear()
+    world.advance(2 * SECOND)
+    assert not world.delays("old")
+    world.advance(2 * SECOND)
+    assert world.delays("old")
+
+
+def waiting_runs(world: World, job: str) -> list[Execution]:
+    return list(world.scheduler.runs.queued(job))
+
+
+def test_a_queued_run_says_whether_its_node_is_busy_or_absent() -> None:
+    world = with_queued_runs(8 * SECOND)
+    absent, _ = waiting_runs(world, "queued-98")
+    world.advance(SECOND)
+    assert "busy" in explain_reason(waiting_runs(world, "queued-98")[0])
+    world.drained.add("n1")
+    world.advance(SECOND)
+    assert waiting_runs(world, "queued-98")[0] == absent
+    world.drained.clear()
+    world.advance(5 * SECOND)  # The deadlines pass.
+    assert ["busy" in explain_reason(each) for each in waiting_runs(world, "queued-98")] == [True, True]
+
+
+def test_a_backlog_of_queued_runs_raises_the_alarm_until_it_is_paused_or_gone() -> None:
+    world = with_queued_runs(600 * SECOND)
+    host = Mock(metrics=Mock(leader_view=LeaderView(world.scheduler, Mock(), lambda: world.now)))
+    for paused in (True, False):
+        assert not behind_faults(host)
+        world.advance(7 * SECOND)
+        assert "waiting for busy nodes" in behind_faults(host)["behind"].text
+        world.pause(paused)
+        world.advance(10 * SECOND)
+        world.pause(False)
+    assert not behind_faults(host)
+    assert len(world.delays("queued")) == 200
+
+
+def test_throttled_runs_are_missed_if_the_leader_is_frozen_at_their_deadline() -> None:
+    world = with_queued_runs(8 * SECOND)
+    world.advance(2 * SECOND)
+    waiting = sum(map(len, world.scheduler.queue.by_job.values()))
+    world.now += 3600 * SECOND
+    world.finish()
+    assert sum(each.count for each in world.history.values() if each.reason == Reason.OUTSIDE_WINDOW) == waiting > 100
+
+
+def test_throttled_runs_are_not_missed_because_the_leader_has_many_deadlines_to_handle() -> None:
+    world = with_queued_runs(5 * SECOND)
+    world.advance(2 * SECOND)
+    world.steps = 1
+    world.max_parts = 15
+    world.advance(10 * SECOND)
+    world.finish()
+    assert len(world.delays("queued")) == 200
 
 
 def test_an_edit_loses_no_fire_of_the_second_in_which_the_last_leader_stopped() -> None:

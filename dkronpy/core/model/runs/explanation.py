@@ -104,6 +104,8 @@ def explain_reason(execution: Execution, name_run: Callable[[int], str] | None =
     obstacle = execution.obstacle or Obstacle()
     reason = execution.reason
     error = execution.error
+    if obstacle.behind and execution.is_waiting and reason == Reason.NO_TARGET:
+        return "its nodes are busy with other runs"
     if obstacle.behind and reason in _BEHIND_TEXTS:
         return f"{describe_obstacle(obstacle)}, and {_BEHIND_TEXTS[reason]}"
     if obstacle.calendar or obstacle.blackout:

@@ -32,6 +32,8 @@ STALL_NS: Final = 5 * SECOND
 """A node or a leader that has got nothing done for this long is not busy, but has a fault."""
 POLL_INTERVAL_NS: Final = 30 * MILLISECOND
 """How often the leader looks for room while it holds fires or queued runs back."""
+MAX_THROTTLING_GAP_NS: Final = 2 * SECOND
+"""A node's line is briefly empty while its jobs are tried. A gap of up to this length does not end the throttling."""
 MAX_EDIT_TURNS: Final = 100
 EDIT_TURNS_PER_SECOND: Final = 4
 """`Load._edit_turns` grows at this rate, up to `MAX_EDIT_TURNS`."""
@@ -85,6 +87,8 @@ class Load:
         """Since when every step has left due fires undecided, or 0."""
         self.held_by: Bottleneck | None = None
         """Why the last step left due fires undecided although it had room for them."""
+        self._throttling_since: TimeNs = 0
+        self._throttled_at: TimeNs = 0
         self._edit_turns = 0.0
         """How many late fires of edited jobs may be decided although the cluster is busy. Time adds turns, and so does
         each fire that overtakes these jobs, so that an edit takes effect even if the cluster stays busy."""
@@ -168,6 +172,20 @@ class Load:
             return True
         queue = self._queues[node]
         return len(queue.dequeued) < MIN_NODE_QUEUE_DISPATCHES or queue.dequeued[0] <= queue.total_starts
+
+    def note_throttled(self) -> None:
+        """Note that queued runs are waiting for room on a node."""
+        if not self.is_throttling(self._now):
+            self._throttling_since = self._now
+        self._throttled_at = self._now
+
+    def is_throttling(self, now: TimeNs) -> bool:
+        """Return whether queued runs wait for busy nodes."""
+        return now - self._throttled_at <= MAX_THROTTLING_GAP_NS
+
+    def throttling_duration(self, now: TimeNs) -> DurationNs:
+        """Return how long queued runs have been waiting for busy nodes, or 0 if none do."""
+        return self._throttled_at - self._throttling_since if self.is_throttling(now) else 0
 
     def _check_node(self, node: str, queue: _NodeQueue) -> None:
         excess = len(queue.keys) - MIN_NODE_QUEUE_DISPATCHES - queue.recent_starts

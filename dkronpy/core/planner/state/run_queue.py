@@ -5,7 +5,8 @@ runs in the store, so nothing leaks when a leader dies: a run is queued while it
 holds a slot while it is in flight and its executions name the concurrency group.
 
 A plan must not look at all of a long queue. So each job with queued runs is in one of three places: it is *to be
-checked*, it stands in the *line* for its concurrency groups, or it is *set aside* until its obstacle changes."""
+checked*, it stands in the *line* for its concurrency groups or for a busy node, or it is *set aside* until its obstacle
+changes."""
 
 from __future__ import annotations
 
@@ -15,7 +16,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from itertools import chain
 from math import inf
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import DEFAULT_GROUP_SLOTS
@@ -23,16 +24,24 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 PRIORITY_AGING_INTERVAL_NS = 600 * SECOND
 """A run's priority rises by one each time that it has waited this long, so that every run starts eventually."""
-_Rank = tuple[int, int, int, str]
+_Key = TypeVar("_Key")
 
 
 class _Place(NamedTuple):
-    """A job's place in the line for some concurrency groups. Its `rank` is valid until `ages_at`."""
+    """A job's place in the line for some concurrency groups or for a node. Its `rank` is valid until `ages_at`."""
 
-    rank: _Rank
+    rank: tuple[int, int, int, str]
     job: str
     concurrency_groups: tuple[str, ...]
+    node: str
     ages_at: TimeNs
+
+
+def _leave_line(lines: dict[_Key, list[_Place]], key: _Key, place: _Place) -> None:
+    line = lines[key]
+    del line[bisect_left(line, place)]
+    if not line:
+        del lines[key]
 
 
 class RunQueue:
@@ -48,8 +57,8 @@ class RunQueue:
         """A heap of (deadline, job, group) for runs that wait for a node. It may hold runs that have left the queue."""
         self.to_check: dict[str, None] = {}
         self._set_aside: set[str] = set()
-        self.throttled: dict[str, list[_Rank]] = {}
-        """For each busy node, a heap of the jobs that were set aside because of it. It may hold outdated entries."""
+        self.throttled: dict[str, list[_Place]] = {}
+        """A sorted line for each busy node."""
         self._places: dict[str, _Place] = {}
         self._lines: dict[tuple[str, ...], list[_Place]] = {}
         """A sorted line for each combination of concurrency groups. Jobs that need no slot are under `()`."""
@@ -94,11 +103,12 @@ class RunQueue:
         self.changed = True
         self.to_check[job] = None
         self._set_aside.discard(job)
-        if (place := self._places.pop(job, None)) is not None:
-            line = self._lines[place.concurrency_groups]
-            del line[bisect_left(line, place)]
-            if not line:
-                del self._lines[place.concurrency_groups]
+        if (place := self._places.pop(job, None)) is None:
+            return
+        if place.node:
+            _leave_line(self.throttled, place.node, place)
+        else:
+            _leave_line(self._lines, place.concurrency_groups, place)
 
     def check_aged(self, now: TimeNs) -> None:
         """Check the jobs whose priority has risen while they stood in line."""
@@ -120,28 +130,26 @@ class RunQueue:
         self._set_aside.add(job)
 
     def throttle(self, job: Job, node: str, now: TimeNs) -> None:
-        """Set a job aside until the busy node has room for it."""
-        self.set_aside(job.name)
-        heapq.heappush(self.throttled.setdefault(node, []), self.rank(job, now))
+        """Let a job that was checked wait until the busy node has room for it."""
+        insort(self.throttled.setdefault(node, []), self._assign_place(job, (), node, now))
 
     def release_throttled(self, node: str, limit: int) -> None:
-        """Check up to `limit` of the jobs that wait for room on this node, those with the best ranks."""
-        ranks = self.throttled[node]
-        while ranks and limit:
-            if (job := heapq.heappop(ranks)[-1]) in self._set_aside:
-                self.check_again(job)
-                limit -= 1
-        if not ranks:
-            del self.throttled[node]
+        """Check the first `limit` jobs in the node's line."""
+        for place in self.throttled[node][:limit]:
+            self.check_again(place.job)
 
     def line_up(self, job: Job, concurrency_groups: tuple[str, ...], now: TimeNs) -> None:
         """Let a job that was checked wait for its turn at a slot in one of these groups."""
+        place = self._assign_place(job, concurrency_groups, "", now)
+        insort(self._lines.setdefault(concurrency_groups, []), place)
+        heapq.heappush(self._fronts, place)
+
+    def _assign_place(self, job: Job, concurrency_groups: tuple[str, ...], node: str, now: TimeNs) -> _Place:
         del self.to_check[job.name]
         ages_at = now + PRIORITY_AGING_INTERVAL_NS - (now - self.by_job[job.name][0]) % PRIORITY_AGING_INTERVAL_NS
         self._next_aging = min(self._next_aging, ages_at)
-        place = self._places[job.name] = _Place(self.rank(job, now), job.name, concurrency_groups, ages_at)
-        insort(self._lines.setdefault(concurrency_groups, []), place)
-        heapq.heappush(self._fronts, place)
+        place = self._places[job.name] = _Place(self.rank(job, now), job.name, concurrency_groups, node, ages_at)
+        return place
 
     def open_lines(self) -> None:
         """Find the lines that have a free slot. Call this in each plan, before `next_in_line`."""
@@ -198,7 +206,7 @@ class RunQueue:
         self._turns += 1
         self._last_turn[job] = self._turns
 
-    def rank(self, job: Job, now: TimeNs) -> _Rank:
+    def rank(self, job: Job, now: TimeNs) -> tuple[int, int, int, str]:
         """Return the sort key of the job's oldest queued run. The smallest starts first: by priority, then the job
         whose last turn was longest ago, then the run that has waited longest."""
         first = self.by_job[job.name][0]

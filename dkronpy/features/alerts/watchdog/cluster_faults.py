@@ -146,7 +146,11 @@ def behind_faults(host: FeatureHost) -> FaultsByAlarm:
     lead = host.metrics.leader_view
     if lead is None or (bottleneck := lead.bottleneck) is None:
         return {}
-    amount = f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."
+    throttled_seconds = lead.scheduler.load.throttling_duration(lead.now()) / SECOND
+    if throttled_seconds > lead.lag_seconds:
+        amount = f"Queued runs have been waiting for busy nodes for {format_approximate_duration(throttled_seconds)}."
+    else:
+        amount = f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."
     effect = "Urgent jobs and higher priorities go first. Other runs start late, or are recorded as missed."
     details = f"{amount} {_BOTTLENECK_ADVICE[bottleneck]} {effect}"
     title = "The cluster is behind: more runs are due than it can start."
