@@ -122,7 +122,7 @@ def watch(server: Agent, what: str, seconds: float) -> float:
 def settle(server: Agent) -> None:
     """Watch the server until its memory stops growing: it reads the jobs' statistics from the history at leisure."""
     before = -math.inf
-    while (memory := watch(server, "  the next 10 s", 10)) > before + 2:
+    while (memory := watch(server, "  the next 10 s", 10)) > before + 1:
         before = memory
 
 

@@ -21,6 +21,7 @@ from dkronpy.storage.catalog.chains import find_affected_descendants, find_block
 from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange, Versioned
+from dkronpy.util.buffers import trimmed
 from dkronpy.util.time_slices import cooperatively
 
 MAX_CACHED_JOBS: Final = 20_000
@@ -99,7 +100,7 @@ class JobJsonCache:
         if cached.body is None or now >= cached.until:
             state = state_of(self._mirror, name)
             self._update_next_fire(cached, stored.value, state, now)
-            cached.body = self._encode(cached, stored.value, state)
+            cached.body = trimmed(self._encode(cached, stored.value, state))
         return self._encode(cached, stored.value, state_of(self._mirror, name), hidden) if hidden else cached.body
 
     def _encode(self, cached: _CachedJob, job: Job, state: JobState, hidden: Set[str] = frozenset()) -> bytes:

@@ -24,6 +24,7 @@ from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.planner.counters import DigestPosition
 from dkronpy.storage.history.contract import History, HistoryError
+from dkronpy.util.buffers import trimmed
 from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
@@ -271,4 +272,4 @@ def _summarize(statistics: Iterable[JobStatistics], quantiles: Sequence[float]) 
         _StoredStatistics(record.figures.version, record.figures.observed, stored_quantiles(record, quantiles))
         for record in statistics
     )
-    return [msgspec.msgpack.encode(summary) for summary in summaries]
+    return [trimmed(msgspec.msgpack.encode(summary)) for summary in summaries]

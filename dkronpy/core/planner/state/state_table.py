@@ -11,6 +11,7 @@ from typing import Final, Protocol
 import msgspec
 
 from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.util.buffers import trimmed
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 _FIELD_TYPES: Final = GenericAlias(tuple, tuple(field.type for field in msgspec.structs.fields(JobState)))
@@ -34,7 +35,7 @@ class EncodedState(msgspec.Struct, frozen=True, gc=False):
     @classmethod
     def of(cls, state: JobState, revision: int) -> EncodedState:
         """Raises OverflowError if a counter has more than 64 bits."""
-        return cls(_encode(msgspec.structs.astuple(state)), revision)
+        return cls(trimmed(_encode(msgspec.structs.astuple(state))), revision)
 
     @property
     def value(self) -> JobState:

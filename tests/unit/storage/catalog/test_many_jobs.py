@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import copy
 import random
+import sys
+import tracemalloc
 
 import pytest
 from msgspec.structs import replace
@@ -44,6 +46,17 @@ async def test_similar_jobs_and_their_edits_share_their_values() -> None:
         assert first.schedule is second.schedule
         assert first.executor_config["method"] is second.executor_config["method"]
         assert edits[0].new.job is first
+
+
+def test_an_encoded_state_keeps_no_unused_buffer() -> None:
+    states = [replace(WORKING, settled=(NOW,) * count) for count in range(500)]
+    tracemalloc.start()
+    try:
+        encoded = [EncodedState.of(state, 1).data for state in states]
+        allocated, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert allocated < 1.1 * sum(map(sys.getsizeof, encoded))
 
 
 async def test_the_indexes_follow_a_job_from_its_creation_to_its_purge() -> None:
