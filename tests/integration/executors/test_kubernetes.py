@@ -23,7 +23,7 @@ from dkronpy.core.model.nodes.messages import Dispatch
 from tests.support.executors.kubelet import Kubelet, running_kubelet
 from tests.support.executors.kubernetes import NAMESPACE, REAL, Kubernetes, running_cluster, until_gone
 from tests.support.faults.proxy import Proxy
-from tests.support.waiting import until
+from tests.support.waiting import eventually, until
 
 _RUN = """
 import sys
@@ -241,7 +241,7 @@ async def test_output_is_live_and_whole_when_connections_break(start, kubelet, t
     run = await start("sh", "-c", script)
     for number in (20, 60, 100, 150):
         await run.read(f"\n{number}\n")
-        assert await kubelet.cut_logs()
+        await eventually(kubelet.cut_logs)  # This line may have arrived before the previous cut.
     go.touch()
     assert await run.end() == 0
     assert run.output.split() == [*map(str, range(1, 151)), "end"]

@@ -12,7 +12,7 @@ import pytest
 from dkronpy.executors import Failed
 from tests.support.executors.brokers import PASSWORD, USER, RabbitMq, when_sending
 
-pytestmark = pytest.mark.needs("rabbitmq")
+pytestmark = [pytest.mark.needs("rabbitmq"), pytest.mark.timeout(RabbitMq.patience + 120)]
 LOGIN = f"{USER}:{quote(PASSWORD)}"
 
 

@@ -94,6 +94,7 @@ class Kafka(Broker):
 
 class RabbitMq(Broker):
     label = "rabbitmq"
+    patience = 240  # Its start has taken over 90 s on a busy machine.
 
     def command(self) -> Sequence[str]:
         (self.folder / "rabbitmq.conf").write_text(f"""
