@@ -16,6 +16,7 @@ from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Epoch
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror
+from dkronpy.storage.catalog.rollback import StoreRollback
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store.contract import Delete, Guard, Put, Store, StoreError, split_into_commits
 
@@ -201,13 +202,16 @@ async def raise_epoch_above(
 # track of those in flight.
 
 
+def find_pending_rollback(mirror: Mirror) -> StoreRollback | None:
+    """Return what a restored store has lost, unless a leader has written it back or has continued without it."""
+    commit = 0 if mirror.cursor is None else mirror.cursor.value.commit
+    return mirror.rollback if mirror.rollback is not None and mirror.rollback.stored_commit == commit else None
+
+
 async def write_back_runs(store: Store, keys: Keys, mirror: Mirror, epoch: Versioned[Epoch]) -> None:
     """Restore the runs that the mirror, this server's in-memory copy, had before the store was rolled back. Return once
     the mirror shows them. Raises StoreError, which is a conflict if another server leads."""
-    rollback = mirror.rollback
-    if rollback is None:
-        return
-    if (0 if mirror.cursor is None else mirror.cursor.value.commit) == rollback.stored_commit:
+    if (rollback := find_pending_rollback(mirror)) is not None:
         deletes = [Delete(key) for key in rollback.finished]
         puts = [Put(key, encode(run)) for key, run in rollback.current.items() if keys.split(key)[1] in mirror.jobs]
         guards = [Guard(keys.epoch(), epoch.revision)]

@@ -157,6 +157,14 @@ class Leadership:
             await self._may_claim.wait()
         return not self._stopping.is_set()
 
+    def _is_claim_due(self, now: float, election: int | None) -> bool:
+        """Return whether to claim now. A server that remembers runs which a restored store has lost needs no election,
+        because a server that has started since would run them again. The last leader knows most, and goes first."""
+        has_led_last = self._last_own_epoch == self._highest_epoch
+        if claims.find_pending_rollback(self._mirror) and (has_led_last or not self._policy.is_lease_fresh(now)):
+            return True
+        return self._policy.is_claim_due(now, election)
+
     def _won_election(self) -> int | None:
         """Return the number of the election that this server has won and may claim with, or None."""
         election = self._election
@@ -214,7 +222,7 @@ class Leadership:
         elif follows:
             self._policy.record_leader_contact(now)
         self._transfer_raft_role(raft, now)
-        if eligible and not self._claiming and self._policy.is_claim_due(now, self._won_election()):
+        if eligible and not self._claiming and self._is_claim_due(now, self._won_election()):
             self._may_claim.set()
         is_settled = (eligible and self.epoch > 0) if raft.is_elected else follows
         return raft.plan_rest() if is_settled else TICK_INTERVAL_SECONDS
@@ -256,10 +264,6 @@ class Leadership:
     def _note_epoch(self) -> None:
         if self._mirror.epoch is not None:
             self._highest_epoch = max(self._highest_epoch, self._mirror.epoch.value.epoch)
-            if self._mirror.epoch.value.epoch < self._last_own_epoch:
-                # This server remembers the runs that the store has lost. The former leader that the store names may
-                # have restarted since, and would start them again.
-                self._policy.permit_again()
 
     # ---- claim
 
@@ -268,7 +272,7 @@ class Leadership:
         started_at = time.monotonic()
         won = self._won_election()
         permitted = self._election is None or self._policy.election_permits_claim(won)
-        if not permitted and not self._policy.is_claim_due(started_at, won):
+        if not permitted and not self._is_claim_due(started_at, won):
             return None  # A renewal has arrived since this task was woken.
         self._policy.record_claim(started_at, won)
         try:
@@ -311,7 +315,8 @@ class Leadership:
         lease = None if entry is None else self._keys.lease.decode(entry.value)
         # The mirror only shows changes, so it has never shown a lease that ended before this server began.
         older = expired is None and entry is not None and entry.revision <= self._first_revision
-        if lease != expired and not older:
+        is_restored = lease is not None and expired is not None and lease.epoch < expired.epoch
+        if lease != expired and not older and not is_restored:
             self._lease = lease
             self._policy.record_lease_change(time.monotonic())
             return None

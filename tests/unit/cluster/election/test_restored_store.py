@@ -66,6 +66,58 @@ def test_decisions_and_runs_in_flight_are_written_back_to_a_restored_store() -> 
     run(main())
 
 
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("leader_survives", [True, False])
+def test_a_server_that_remembers_the_runs_needs_no_election_to_write_them_back(leader_survives, seed) -> None:
+    """Otherwise, a server that starts after the restore could lead first. The last leader remembers most."""
+
+    async def main() -> None:
+        servers = Servers(*(f"s{seed}{number}" for number in range(3)))
+        former, data = await servers.wait_for_leader(), servers.data
+        data.commit([], [Put(KEYS.cursor(), encode(Cursor(5, "a", 7)))])
+        await asyncio.sleep(3)
+        snapshot, revision = dict(data.entries), data.revision
+        await former.kill()
+        last = await servers.wait_for_leader()
+        data.commit([], [Put(KEYS.cursor(), encode(Cursor(10, "a", 12)))])
+        await asyncio.sleep(5)
+
+        servers.unheard.update(servers.servers)
+        if not leader_survives:
+            await last.kill()
+        terms = len(servers.terms)
+        await servers.restore(snapshot, revision, downtime=0.5)
+        servers.start(former.name, 3)
+        await servers.until(lambda: servers.terms[terms:], 1.5 if leader_survives else 4.5)
+        await asyncio.sleep(10)
+        ((_, leader, _),) = servers.terms[terms:]
+        assert (leader == last.name) == leader_survives
+        assert KEYS.cursor.decode(data.entries[KEYS.cursor()].value) == Cursor(10, "a", 12)
+        await servers.close()
+
+    run(main())
+
+
+def test_followers_give_the_last_leader_time_to_write_the_runs_back() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        last, data = await servers.wait_for_leader(), servers.data
+        await asyncio.sleep(3)
+        snapshot, revision = dict(data.entries), data.revision
+        data.commit([], [Put(KEYS.cursor(), encode(Cursor(10, "a", 12)))])
+        await asyncio.sleep(5)
+        servers.unheard.update(servers.servers)
+        last.able = False
+        await servers.restore(snapshot, revision, downtime=10)
+        await servers.until(lambda: all(server.mirror.rollback for server in servers.servers.values()), 10)
+        await asyncio.sleep(1)
+        last.able = True
+        assert await servers.wait_for_leader() is last
+        await servers.close()
+
+    run(main())
+
+
 @pytest.mark.parametrize("downtime", [0, 0.5, 1.4])
 @pytest.mark.parametrize("delay", [0.3, 1, 2])
 def test_a_former_leader_that_restarts_does_not_keep_the_runs_from_being_written_back(downtime, delay) -> None:
