@@ -114,6 +114,11 @@ class LeaderView:
         return max(self.now() - first[0], 0) / 1e9 if first is not None else 0
 
     @property
+    def throttling_seconds(self) -> float:
+        """How long queued runs have been waiting for busy nodes."""
+        return self.scheduler.load.throttling_duration(self.now()) / 1e9
+
+    @property
     def bottleneck(self) -> Bottleneck | None:
         """What limits the cluster, if it has more fires or queued runs than it can handle."""
         load = self.scheduler.load

@@ -146,8 +146,7 @@ def behind_faults(host: FeatureHost) -> FaultsByAlarm:
     lead = host.metrics.leader_view
     if lead is None or (bottleneck := lead.bottleneck) is None:
         return {}
-    throttled_seconds = lead.scheduler.load.throttling_duration(lead.now()) / SECOND
-    if throttled_seconds > lead.lag_seconds:
+    if (throttled_seconds := lead.throttling_seconds) > lead.lag_seconds:
         amount = f"Queued runs have been waiting for busy nodes for {format_approximate_duration(throttled_seconds)}."
     else:
         amount = f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."

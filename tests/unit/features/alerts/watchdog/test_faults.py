@@ -26,7 +26,9 @@ def of_cluster(
     nodes=(), drained=(), failing_members=(), history_away=0.0, pause=None, now=NOW, bottleneck=None
 ) -> dict[str, str]:
     mirror = SimpleNamespace(drains=drained, pause=pause and Versioned(pause, 1), table=lambda _: {})
-    lead = SimpleNamespace(history_unavailable_seconds=lambda: history_away, bottleneck=bottleneck, lag_seconds=75)
+    lead = SimpleNamespace(
+        history_unavailable_seconds=lambda: history_away, bottleneck=bottleneck, throttling_seconds=0, lag_seconds=75
+    )
     metrics = SimpleNamespace(leader_view=lead)
     host = fake_host(
         mirror=mirror,
