@@ -25,9 +25,9 @@ from dkronpy.core.planner.queued import is_stopped_by_disabling, skip_queued_run
 from dkronpy.core.planner.reassign import reassign
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import dispatch_execution
+from dkronpy.core.planner.state.load import STALL_NS
 from dkronpy.core.planner.step import MAX_STEP_BYTES, Step, max_step_bytes
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
-from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.planner.trials import plan_trials
 from dkronpy.core.planner.triggers import cancel_trigger, count_imported, start_triggers
 from dkronpy.core.values.units import TimeNs
@@ -43,7 +43,7 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
 
     The phases share the step's room of `max_changes` records, and what doesn't fit waits for the next step. So their
     order is both a priority and a data dependency. The comments say where it matters."""
-    if now - scheduler.now > ON_TIME_TOLERANCE_NS:
+    if now - scheduler.now > STALL_NS:
         scheduler.planning_since = now
     scheduler.now = now = max(scheduler.now, now)
     scheduler.load.update(now)

@@ -147,12 +147,10 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
             _kill_in_flight(scheduler, job.name, force=FORCE_KILL_BY_POLICY[job.concurrency])
         return False
     nodes, missing = find_nodes(scheduler, job, placeholder)
-    is_marked_busy = placeholder.obstacle == _BUSY_NODES.detail
     if missing is None:
         if (busy_node := _find_busy_node(scheduler, job, nodes)) is not None:
-            if placeholder.reason == Reason.NO_TARGET and not is_marked_busy:
-                throttled = _BUSY_NODES.apply_to(placeholder, ExecutionState.QUEUED, not_before=placeholder.not_before)
-                replace_execution(scheduler, step, throttled)
+            if placeholder.reason == Reason.NO_TARGET:
+                _keep_waiting(scheduler, step, placeholder, _BUSY_NODES, placeholder.not_before)
             scheduler.queue.throttle(job, busy_node, now)
             return False
         scheduler.runs.dequeue(placeholder)
@@ -169,14 +167,19 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         if until <= now:
             _finish_queued_run(scheduler, step, give_up_waiting(placeholder, job, missing, now))
             return True
-        replace_execution(scheduler, step, missing_nodes.waiting_placeholder(placeholder, missing, until))
+        _keep_waiting(scheduler, step, placeholder, missing, until)
         scheduler.queue.set_deadline(job.name, placeholder.group, until)
         return True
-    if is_marked_busy:  # The node has left again.
-        waiting = missing_nodes.waiting_placeholder(placeholder, missing, placeholder.not_before)
-        replace_execution(scheduler, step, waiting)
+    if placeholder.obstacle == _BUSY_NODES.detail:  # The node has left again.
+        _keep_waiting(scheduler, step, placeholder, missing, placeholder.not_before)
     scheduler.queue.set_aside(job.name)
     return False
+
+
+def _keep_waiting(scheduler: SchedulerState, step: Step, run: Execution, blocker: Blocker, until: TimeNs) -> None:
+    """Record why and until when a queued run waits, unless its placeholder already says so."""
+    if (waiting := missing_nodes.waiting_placeholder(run, blocker, until)) != run:
+        replace_execution(scheduler, step, waiting)
 
 
 def _find_busy_node(scheduler: SchedulerState, job: Job, nodes: Sequence[str]) -> str | None:

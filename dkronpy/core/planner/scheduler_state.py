@@ -75,7 +75,7 @@ class SchedulerState(JobDefinitions):
         self.now = now
         """The time of the last plan. It stands still when the clock goes back a little."""
         self.planning_since = now
-        """The time of the first plan after the last gap, which may be due to a change of leader or a stall."""
+        """When this leader began to plan, or resumed after its last stall."""
         self.pause = snapshot.pause
         self.env = snapshot.env
         self.exclusions = Exclusions(snapshot.calendars)

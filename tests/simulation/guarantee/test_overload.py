@@ -517,6 +517,21 @@ def test_throttled_runs_are_not_missed_because_the_leader_has_many_deadlines_to_
     assert len(world.delays("queued")) == 200
 
 
+@pytest.mark.parametrize("commit_seconds", [2, 4])
+def test_throttled_runs_raise_the_alarm_and_are_not_missed_if_the_store_is_slow(commit_seconds: int) -> None:
+    world = with_queued_runs(5 * SECOND)
+    view = LeaderView(world.scheduler, Mock(), lambda: world.now)
+    world.advance(SECOND)
+    world.steps = 1
+    for _ in range(10):
+        world.now += commit_seconds * SECOND
+        world.advance(TICK)
+    bottleneck = view.bottleneck
+    world.finish()
+    assert len(world.delays("queued")) == 200
+    assert bottleneck is Bottleneck.NODES
+
+
 def test_an_edit_loses_no_fire_of_the_second_in_which_the_last_leader_stopped() -> None:
     world = SlowWorld(3)
     world.take_lead()

@@ -32,8 +32,6 @@ STALL_NS: Final = 5 * SECOND
 """A node or a leader that has got nothing done for this long is not busy, but has a fault."""
 POLL_INTERVAL_NS: Final = 30 * MILLISECOND
 """How often the leader looks for room while it holds fires or queued runs back."""
-MAX_THROTTLING_GAP_NS: Final = 2 * SECOND
-"""A node's line is briefly empty while its jobs are tried. A gap of up to this length does not end the throttling."""
 MAX_EDIT_TURNS: Final = 100
 EDIT_TURNS_PER_SECOND: Final = 4
 """`Load._edit_turns` grows at this rate, up to `MAX_EDIT_TURNS`."""
@@ -180,11 +178,12 @@ class Load:
         self._throttled_at = self._now
 
     def is_throttling(self, now: TimeNs) -> bool:
-        """Return whether queued runs wait for busy nodes."""
-        return now - self._throttled_at <= MAX_THROTTLING_GAP_NS
+        """Return whether queued runs have recently waited for busy nodes. Short gaps don't count, because a commit can
+        take seconds, and a node's line is empty while its jobs are tried."""
+        return now - self._throttled_at <= STALL_NS
 
     def throttling_duration(self, now: TimeNs) -> DurationNs:
-        """Return how long queued runs have been waiting for busy nodes, or 0 if none do."""
+        """Return how long the current throttling has lasted, or 0 if there is none."""
         return self._throttled_at - self._throttling_since if self.is_throttling(now) else 0
 
     def _check_node(self, node: str, queue: _NodeQueue) -> None:
