@@ -63,6 +63,7 @@ class Records:
     jobs: dict[str, Job] = field(default_factory=dict)
     edits: dict[str, list[Edit]] = field(default_factory=dict)
     states: dict[str, JobState] = field(default_factory=dict)
+    tombstones: dict[str, int] = field(default_factory=dict)
     runs: dict[tuple[str, int], RunRecord] = field(default_factory=dict)
     triggers: dict[tuple[str, int], TriggerRecord] = field(default_factory=dict)
     reports: dict[tuple[str, str], HostReport] = field(default_factory=dict)
@@ -145,8 +146,12 @@ class World:
 
     def delete(self, name: str) -> None:
         old = self.store.jobs.pop(name)
-        self.store.states.setdefault(name, JobState())
-        self._edit(name, Edit(max(self._skewed(), old.since + 1)))
+        since = max(self._skewed(), old.since + 1)
+        if name not in self.store.states:
+            self.store.states[name] = JobState()
+        elif self.store.states[name].adopted < old.created:
+            self.store.tombstones[name] = since
+        self._edit(name, Edit(since))
 
     def _skewed(self) -> int:
         return self.now + self.writes_ahead + (self.rng.randint(-self.skew, self.skew) if self.skew else 0)
@@ -227,7 +232,7 @@ class World:
         self.epoch += 1
         self.leaders += 1
         edits: dict[str, list[Edit]] = {}
-        for name in {*store.jobs, *store.states}:
+        for name in {*store.jobs, *store.states, *store.tombstones}:
             adopted = store.states.get(name, JobState()).adopted
             job = store.jobs.get(name)
             if job is None or job.since != adopted:
@@ -300,7 +305,7 @@ class World:
     def _set_right(self, cursor: Cursor, now: int) -> bool:
         """Do what `dkronpy.cluster.leader.clock_correction` does. Return false if the leader died meanwhile."""
         store = self.store
-        for name in sorted({*store.jobs, *store.states}):
+        for name in sorted({*store.jobs, *store.states, *store.tombstones}):
             state, edits = store.states.get(name, JobState()), store.edits.get(name, [])
             groups = [Run(record.unpack(), record.children) for key, record in store.runs.items() if key[0] == name]
             records = [
@@ -318,6 +323,8 @@ class World:
                 )
                 if name in store.states:
                     store.states[name] = with_revision(store.states[name], old, edit.since)
+                if store.tombstones.get(name) == old:
+                    store.tombstones[name] = edit.since
                 if name in store.jobs and store.jobs[name].since == old:
                     assert edit.job is not None
                     store.jobs[name] = edit.job
@@ -470,6 +477,8 @@ class World:
             if key[0] == name and is_deleted_until(execution, until):
                 self.purged(self.history.pop(key))
         self.store.edits[name] = [edit for edit in self.store.edits[name] if edit.since > until]
+        if self.store.tombstones.get(name, 0) <= until:
+            self.store.tombstones.pop(name, None)
         self.scheduler.inbox.purged.append(name)
 
     def purged(self, execution: Execution) -> None:

@@ -86,7 +86,7 @@ class ClockCorrection:
         skew = max(cursor.time, *(job.value.since for job in mirror.jobs.values()), now) - now
         self.fault = f"the clock was {format_whole_seconds(skew)} ahead: correcting what was decided too early"
         log.warning("%s", self.fault)
-        names = iter(sorted({*mirror.jobs, *mirror.states}))
+        names = iter(sorted({*mirror.jobs, *mirror.states, *mirror.tombstones}))
         errors: list[LeadershipLostError] = []
 
         async def work() -> None:
@@ -164,6 +164,8 @@ class ClockCorrection:
                 operations.append(Put(keys.job(name), encode(edit.job.storable)))
             if state is not None and (changed := correction.with_revision(state, old, edit.since)) != state:
                 operations.append(Put(keys.state(name), encode(changed)))
+            if (marker := self._resources.mirror.tombstones.get(name)) is not None and marker.value.since == old:
+                operations.append(Put(keys.tombstone(name), encode(edit)))
             if await self._commit([Guard(keys.job(name), 0 if job is None else job.revision)], operations):
                 return
 

@@ -141,7 +141,8 @@ async def read_unadopted_edits(catalog: Catalog) -> dict[str, Sequence[Edit]]:
 
 def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
     """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `by_job`."""
-    missing: list[str] = []
+    marked = (name for name in mirror.tombstones if name not in mirror.jobs and name not in mirror.states)
+    missing = [name for name in marked if name not in by_job]
     for name in mirror.unadopted:
         if name not in mirror.jobs:
             if name not in by_job:
@@ -151,7 +152,7 @@ def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[st
         edits = by_job.get(name)
         if edits and edits[-1].since >= job.since:
             continue
-        if name not in mirror.states and job.since == job.created:
+        if name not in mirror.states and name not in mirror.tombstones and job.since == job.created:
             by_job[name] = [Edit(job.since, job=job)]
         else:
             missing.append(name)

@@ -74,6 +74,7 @@ class MirrorTables:
         self._tables = {kind.name: dict[Any, Versioned[Any]]() for kind in keys.kinds.values() if kind.mirrored}
         self.jobs = self.table(keys.job)
         self.states = self.table(keys.state)
+        self.tombstones = self.table(keys.tombstone)
         self.run_records = self.table(keys.run)
         """The runs in flight, by job name and run id."""
         self.triggers = self.table(keys.trigger)

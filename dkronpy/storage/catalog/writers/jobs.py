@@ -124,11 +124,11 @@ class JobRecordWriter(Writer):
                     raise writing.OwnedByDirectoryError.job(old)
                 self._check_edit(old, job)
                 previous_edit = old.since
-            elif name in self._mirror.states or self._mirror.last_job_deletion >= now:
+            elif self._may_have_old_edits(name, now):
                 edits = await self.list_edits(name)  # the newest edit is the deletion of an earlier job
                 previous_edit = edits[-1].since if edits else 0
             else:
-                # A deleted job keeps its state until its edits are gone. This name has no state, so it has no edits.
+                # A deleted job keeps its state or a tombstone until its edits are gone, so this name has no edits.
                 guards.append(Guard(keys.state(name), 0))
                 previous_edit = 0
             if backdate is not None and not previous_edit:
@@ -173,6 +173,11 @@ class JobRecordWriter(Writer):
                 current = Versioned(job, revision)
             assert current is not None, "an unchanged job was stored before"
             return JobWriteResult(current, old is None, group)
+
+    def _may_have_old_edits(self, name: str, now: TimeNs) -> bool:
+        """Return whether a deleted job with this name may have left edits in the store."""
+        mirror = self._mirror
+        return name in mirror.states or name in mirror.tombstones or mirror.last_job_deletion >= now
 
     def _check_edit(self, old: Job, new: Job | None) -> None:
         self._check_not_renaming(old.name, RenameStage.RECORDS)
@@ -235,15 +240,19 @@ class JobRecordWriter(Writer):
             fix = "delete those first, or remove it from their parents"
             raise writing.HasDependentsError("dependent_jobs", f"job {name!r} is the parent of {others}: {fix}")
         since = max(self._now(), current.value.since + 1)
+        edit = encode(Edit(since, by))
         guards = [guard_unchanged(keys.job(name), current)]
         operations = [
             Delete(keys.job(name)),
-            Put(keys.edit(name, since), encode(Edit(since, by))),
+            Put(keys.edit(name, since), edit),
             self._audit(by, AuditAction.DELETED, ObjectKind.JOB, name, version=since),
         ]
-        if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
+        if (state := self._mirror.states.get(name)) is None:  # without a state, a later leader would miss the deletion
             guards.append(Guard(keys.state(name), 0))
             operations.append(Put(keys.state(name), encode(JobState())))
+        elif state.value.adopted < current.value.created:
+            # The state may belong to an earlier job of this name, and a leader that hasn't seen this job may remove it.
+            operations.append(Put(keys.tombstone(name), edit))
         # Each kind of record declares what happens to it when its job is deleted.
         return guards, operations, plan_cascade(self._mirror, name, self._mirror.jobs, lambda rules: rules.job)
 
@@ -284,12 +293,13 @@ class JobRecordWriter(Writer):
         return current if current is not None and current.value.created == created else None
 
     async def purge(self, deleted: Mapping[str, TimeNs]) -> None:
-        """Delete the edits, links and ping URLs that deleted jobs have left behind, each job's up to a time."""
+        """Delete the edits, tombstones, links and ping URLs that deleted jobs have left, each job's up to a time."""
         keys = self._keys
         old: list[str] = []
         for name, until in deleted.items():
-            if (ping := self._mirror.pings.get(name)) is not None and ping.value.since <= until:
-                await self._store.commit([guard_unchanged(keys.ping(name), ping)], [Delete(keys.ping(name))])
+            for kind, table in ((keys.ping, self._mirror.pings), (keys.tombstone, self._mirror.tombstones)):
+                if (record := table.get(name)) is not None and record.value.since <= until:
+                    await self._store.commit([Guard(kind(name), record.revision)], [Delete(kind(name))])
             links = self._mirror.links.get(name, {})
             old += [keys.link(name, id) for id, link in links.items() if link.value.since <= until]
             edits = await list_all(self._store, keys.edit.prefix(name))

@@ -118,6 +118,17 @@ async def test_earlier_releases_find_a_corrected_shadow_disabled() -> None:
             assert b'"disabled":true' in entry.value
 
 
+async def test_a_tombstone_moves_with_its_deletion() -> None:
+    async with leading() as bench:
+        resources, correction = await stopped(bench)
+        keys, deletion = resources.keys, Edit(time.time_ns() + DAY, "me")
+        await write(resources, **{keys.edit("gone", deletion.since): deletion, keys.tombstone("gone"): deletion})
+        await correction.run()
+        (moved,) = await resources.catalog.jobs.list_edits("gone")
+        assert moved.since <= time.time_ns()
+        assert resources.mirror.tombstones["gone"].value == moved
+
+
 async def test_nothing_changes_if_nothing_lies_in_the_future() -> None:
     async with leading() as bench:
         resources, correction = await stopped(bench)

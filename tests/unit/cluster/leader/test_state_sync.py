@@ -184,6 +184,31 @@ async def test_edits_that_the_watch_has_shown_are_not_read() -> None:
         assert store.catalog.recent_edits.find("adopted") is None
 
 
+@pytest.mark.parametrize("is_created_again", [False, True])
+async def test_a_deletion_is_found_after_a_leader_that_missed_it_has_removed_the_state(is_created_again: bool) -> None:
+    async with catalog() as (store, mirror, jobs):
+        await edit(jobs, "a")
+        await adopt(store, "a", mirror.jobs["a"].value.since)
+        await jobs.delete("a", by="")
+        assert not mirror.tombstones
+        first_deletion = mirror.last_job_deletion
+        await adopt(store, "a", first_deletion)
+
+        # The leader cleans up after the first job, and dies before it sees the second.
+        await edit(jobs, "a")
+        await jobs.delete("a", by="")
+        await jobs.purge({"a": first_deletion})
+        await mirror.wait_for_revision(await store.commit([], [Delete(KEYS.state("a"))]))
+        if is_created_again:
+            await edit(jobs, "a")
+
+        found = await read_unadopted_edits(store.catalog)
+        assert found == await stored(jobs, "a")
+        assert found["a"][1].job is None
+        await jobs.purge({"a": mirror.last_job_deletion})
+        assert await store.get(KEYS.tombstone("a")) is None
+
+
 @pytest.mark.parametrize("seed", range(10))
 async def test_remembered_edits_are_those_in_the_store(seed: int) -> None:
     rng = random.Random(seed)
