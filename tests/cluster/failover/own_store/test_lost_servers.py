@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from dkronpy.core.model.runs.execution import parse_execution_id
 from dkronpy.storage.backup.file import BackupValue, read_backup
 from tests.cluster.operations.test_backup import dkron
 from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
@@ -45,6 +46,19 @@ def drain(cluster: Cluster, since: int, *servers: ClusterNode) -> None:
     drained = int(time.time()) + 2
     assert cluster.judge(since, drained).missed == []
     assert cluster.disagreements(since, drained) == []
+
+
+def undrain(cluster: Cluster, *servers: ClusterNode) -> None:
+    """Wait until each of these servers runs jobs again."""
+    now = time.time()
+    for server in servers:
+        server.call("POST", f"/v1/nodes/{server.name}/undrain")
+
+    def all_have_run() -> bool:
+        nodes = {parse_execution_id(execution)[2] for *_, execution in cluster.lines(now, int(time.time()))}
+        return nodes >= {server.name for server in servers}
+
+    assert_soon(all_have_run, 90, "the undrained servers run jobs")
 
 
 def jobs_run(cluster: Cluster) -> None:
@@ -82,7 +96,7 @@ def test_a_dead_server_is_replaced_and_another_is_removed(three: Cluster) -> Non
     shutil.rmtree(s1.data)
     s1.gossip_port, s1.rpc_port, s1.etcd_port = free_port(), free_port(), free_port()
     three.start()
-    s1.call("POST", "/v1/nodes/s1/undrain")
+    undrain(three, s1)
     assert "Servers that may fail: 1" in s1.dkron("cluster", "status", "--format=pretty")
 
     drain(three, since, s3)
@@ -96,6 +110,7 @@ def test_a_dead_server_is_replaced_and_another_is_removed(three: Cluster) -> Non
     assert "s3 was removed" in s3.logged().splitlines()[-1]
     shutil.rmtree(s3.data / "etcd" / "data")
     three.start()
+    undrain(three, s3)
 
     end = int(time.time())
     verdict = three.judge(since, end)
@@ -118,6 +133,7 @@ def test_one_survivor_recovers_and_the_others_join_it(three: Cluster, table: dic
 
     before = {server: len(epochs(server)) for server in (s1, s2)}
     three.start()  # the two are a majority of the old cluster
+    undrain(three, s1, s2)
     for server, old in before.items():
         assert all(epoch > 1000 for epoch in epochs(server)[old:])
         assert "recovered without this server" in server.logged()

@@ -35,6 +35,19 @@ def trigger(number: int) -> Put:
     return Put(KEYS.trigger("a", number), encode(TriggerRecord(number)))
 
 
+async def take_snapshot_and_change_leader(servers: Servers):
+    """Return the killed leader, and the store's entries and revision from its time. Its successor moves the cursor."""
+    former, data = await servers.wait_for_leader(), servers.data
+    data.commit([], [Put(KEYS.cursor(), encode(Cursor(5, "a", 7)))])
+    await asyncio.sleep(3)
+    snapshot, revision = dict(data.entries), data.revision
+    await former.kill()
+    await servers.wait_for_leader()
+    data.commit([], [Put(KEYS.cursor(), encode(Cursor(10, "a", 12)))])
+    await asyncio.sleep(5)
+    return former, snapshot, revision
+
+
 def test_decisions_and_runs_in_flight_are_written_back_to_a_restored_store() -> None:
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
@@ -73,14 +86,9 @@ def test_a_server_that_remembers_the_runs_needs_no_election_to_write_them_back(l
 
     async def main() -> None:
         servers = Servers(*(f"s{seed}{number}" for number in range(3)))
-        former, data = await servers.wait_for_leader(), servers.data
-        data.commit([], [Put(KEYS.cursor(), encode(Cursor(5, "a", 7)))])
-        await asyncio.sleep(3)
-        snapshot, revision = dict(data.entries), data.revision
-        await former.kill()
+        data = servers.data
+        former, snapshot, revision = await take_snapshot_and_change_leader(servers)
         last = await servers.wait_for_leader()
-        data.commit([], [Put(KEYS.cursor(), encode(Cursor(10, "a", 12)))])
-        await asyncio.sleep(5)
 
         servers.unheard.update(servers.servers)
         if not leader_survives:
@@ -125,14 +133,8 @@ def test_a_former_leader_that_restarts_does_not_keep_the_runs_from_being_written
 
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
-        former, data = await servers.wait_for_leader(), servers.data
-        data.commit([], [Put(KEYS.cursor(), encode(Cursor(5, "a", 7)))])
-        await asyncio.sleep(3)
-        snapshot, revision = dict(data.entries), data.revision
-        await former.kill()
-        await servers.wait_for_leader()
-        data.commit([], [Put(KEYS.cursor(), encode(Cursor(10, "a", 12)))])
-        await asyncio.sleep(5)
+        data = servers.data
+        former, snapshot, revision = await take_snapshot_and_change_leader(servers)
 
         for server in servers.servers.values():
             server.leadership._why_ineligible = lambda: (
