@@ -120,9 +120,10 @@ def watch(server: Agent, what: str, seconds: float) -> float:
 
 
 def settle(server: Agent) -> None:
-    """Watch the server until its memory stops growing: it reads the jobs' statistics from the history at leisure."""
+    """Watch the server until its memory is steady: it reads the jobs' statistics from the history at leisure. The
+    proportional size also drops when another Python process starts, which can hide the growth."""
     before = -math.inf
-    while (memory := watch(server, "  the next 10 s", 10)) > before + 1:
+    while abs((memory := watch(server, "  the next 10 s", 10)) - before) > 1:
         before = memory
 
 
