@@ -158,8 +158,10 @@ class Leadership:
         return not self._stopping.is_set()
 
     def _is_claim_due(self, now: float, election: int | None) -> bool:
-        """Return whether to claim now. A server that remembers runs which a restored store has lost needs no election,
-        because a server that has started since would run them again. The last leader knows most, and goes first."""
+        """Return whether this server should claim the leadership now.
+
+        After a restore of the store, a server that remembers the lost runs skips the election, because a newly started
+        server could win it and repeat those runs. The last leader remembers the most, so it claims first."""
         has_led_last = self._last_own_epoch == self._highest_epoch
         if claims.find_pending_rollback(self._mirror) and (has_led_last or not self._policy.is_lease_fresh(now)):
             return True

@@ -13,7 +13,7 @@ _COMMITS_AFTER_MOVE: Final = 5
 
 
 class Redirection:
-    """Opens and retires the proxy. The owner has to close `proxy` in the end."""
+    """Runs the redirect proxy for as long as etcd needs it. The caller must close `proxy` at shutdown."""
 
     def __init__(self, context: ReplicationContext) -> None:
         self._context = context
