@@ -293,13 +293,15 @@ class JobRecordWriter(Writer):
         return current if current is not None and current.value.created == created else None
 
     async def purge(self, deleted: Mapping[str, TimeNs]) -> None:
-        """Delete the edits, tombstones, links and ping URLs that deleted jobs have left, each job's up to a time."""
+        """Delete the edits, tombstones, links and ping URLs of deleted jobs, up to the time given for each job."""
         keys = self._keys
         old: list[str] = []
         for name, until in deleted.items():
-            for kind, table in ((keys.ping, self._mirror.pings), (keys.tombstone, self._mirror.tombstones)):
-                if (record := table.get(name)) is not None and record.value.since <= until:
-                    await self._store.commit([Guard(kind(name), record.revision)], [Delete(kind(name))])
+            if (ping := self._mirror.pings.get(name)) is not None and ping.value.since <= until:
+                await self._store.commit([guard_unchanged(keys.ping(name), ping)], [Delete(keys.ping(name))])
+            if (tombstone := self._mirror.tombstones.get(name)) is not None and tombstone.value.since <= until:
+                key = keys.tombstone(name)
+                await self._store.commit([guard_unchanged(key, tombstone)], [Delete(key)])
             links = self._mirror.links.get(name, {})
             old += [keys.link(name, id) for id, link in links.items() if link.value.since <= until]
             edits = await list_all(self._store, keys.edit.prefix(name))

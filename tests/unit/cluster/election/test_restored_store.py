@@ -36,7 +36,7 @@ def trigger(number: int) -> Put:
 
 
 async def take_snapshot_and_change_leader(servers: Servers):
-    """Return the killed leader, and the store's entries and revision from its time. Its successor moves the cursor."""
+    """Take a snapshot, kill the leader and move the cursor. Return the old leader, the snapshot and its revision."""
     former, data = await servers.wait_for_leader(), servers.data
     data.commit([], [Put(KEYS.cursor(), encode(Cursor(5, "a", 7)))])
     await asyncio.sleep(3)
