@@ -271,16 +271,16 @@ class DeletionQueue:
             self._add_to_batch(self._ephemeral_jobs, name, job.created, self._delete_jobs)
 
     def _add_to_batch(self, waiting: dict[str, TimeNs], name: str, time: TimeNs, work: _BatchWork) -> None:
-        async def work_off() -> None:
-            batch = {name: waiting.pop(name) for name in [*islice(waiting, JOBS_PER_BATCH)]}
-            if is_behind := bool(waiting):
-                self.add(work_off)
-            await work(batch)
-            await asyncio.sleep(0 if is_behind else BATCH_DELAY_SECONDS)
-
         if not waiting:
-            self.add(work_off)
+            self.add(functools.partial(self._run_batch, waiting, work))
         waiting[name] = time
+
+    async def _run_batch(self, waiting: dict[str, TimeNs], work: _BatchWork) -> None:
+        batch = {name: waiting.pop(name) for name in [*islice(waiting, JOBS_PER_BATCH)]}
+        if is_behind := bool(waiting):
+            self.add(functools.partial(self._run_batch, waiting, work))
+        await work(batch)
+        await asyncio.sleep(0 if is_behind else BATCH_DELAY_SECONDS)
 
     async def _purge(self, jobs: Mapping[str, TimeNs]) -> None:
         await self._delete_histories(jobs)
