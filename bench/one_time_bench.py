@@ -15,6 +15,7 @@ import sys
 import time
 from contextlib import closing
 from pathlib import Path
+from statistics import median
 
 import aiohttp
 
@@ -22,7 +23,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import Agent, agent
 from bench.cluster import limit_time
-from bench.usage import processes, processor_seconds, proportional_mb
+from bench.usage import bare_call_seconds, processes, processor_seconds, proportional_mb
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from tests.support.callbacks import Call, callback_job, receiving
@@ -101,10 +102,12 @@ def main() -> None:
     parser.add_argument("--rate", type=int, default=500, help="jobs each second")
     parser.add_argument("--seconds", type=int, default=600)
     options = parser.parse_args()
-    limit_time(options.seconds + 60)
+    limit_time(options.seconds + 120)
+    bare_calls = bare_call_seconds()
     calls: list[Call] = []
     with receiving(calls.append) as url, agent("--retention-ephemeral=20s", "--retention-activity=20s") as server:
         asyncio.run(measure(server, url, calls, options.rate, options.seconds))
+    print(f"a bare call: {median(bare_calls + bare_call_seconds()) * 1e6:.0f} µs")
 
 
 if __name__ == "__main__":
