@@ -38,7 +38,7 @@ from dkronpy.core.model.nodes.messages import (
     ToNode,
 )
 from dkronpy.core.model.runs.execution import ExecutionState
-from dkronpy.util.garbage import freeze_and_enable_gc
+from dkronpy.util.memory import freeze_and_enable_gc
 from tests.support.agents.serf import our_node
 from tests.support.processes import HOST, free_port
 

@@ -41,7 +41,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.system import delegation
 from dkronpy.util import logs
-from dkronpy.util.garbage import freeze_and_enable_gc
+from dkronpy.util.memory import freeze_and_enable_gc
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import flatten_exceptions, start_critical_task
 from dkronpy.util.threads import DaemonThreadPool

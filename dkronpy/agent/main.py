@@ -17,6 +17,7 @@ from dkronpy.cluster.rpc.dialer import open_session
 from dkronpy.core.model.faults import StartError
 from dkronpy.runner.system.capabilities import disable_inheritance
 from dkronpy.util import logs
+from dkronpy.util.memory import use_one_malloc_arena
 
 log = logging.getLogger(__name__)
 
@@ -26,6 +27,7 @@ def run(loaded: LoadedSettings, *, reload: Callable[[], LoadedSettings], had_sig
     again, for HUP. `had_sighup` says whether a HUP came before the node could handle it."""
     settings = loaded.settings
     disable_inheritance()  # capabilities belong to a thread, so this must come before any other thread starts
+    use_one_malloc_arena()
     logs.configure(settings.log_level, settings.log_format, settings.node_name)
     for warning in loaded.warnings:
         log.warning("%s", warning)

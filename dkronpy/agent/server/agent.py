@@ -37,7 +37,7 @@ from dkronpy.core.model.nodes.member import Member, Peer
 from dkronpy.core.schedule import ScheduleError, local_zone
 from dkronpy.core.values.fields import build_validator
 from dkronpy.storage.catalog.tables import ForeignValueError
-from dkronpy.util.garbage import freeze_and_enable_gc
+from dkronpy.util.memory import freeze_and_enable_gc
 from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
