@@ -1,11 +1,12 @@
 """One server with very many `http` jobs that have run: its start, its memory, its longest stall, and a takeover.
 
     python bench/million_bench.py [--jobs 1000000] [--spread] [--get /v1/overview /metrics]
-    python bench/million_bench.py [--jobs 1000000] [--spread] --cluster
+    python bench/million_bench.py [--jobs 1000000] [--spread] [--finished 300000] --cluster
 
 The jobs are written straight into the store, and their statistics into the history. Each has its own URL, and is due
 once a day at one of 720 minutes that are hours away. With `--spread`, each also has its own delay, so that no two
-share their fires. One more job fires each second.
+share their fires. One more job fires each second. `--finished` adds the store's records of that many one-time jobs
+that have just deleted themselves.
 
 For the takeover, the cluster's time zone is changed. The leader then drops its state and loads it from its mirror, as
 a follower does that has won an election.
@@ -40,11 +41,11 @@ from bench.cluster import limit_time, prepared
 from bench.usage import processes, proportional_mb
 from dkronpy.cluster.metrics.job_metrics import add_to_digest
 from dkronpy.cluster.replication.movable_store import write_all
-from dkronpy.core.model.job import Concurrency, Job
+from dkronpy.core.model.job import Concurrency, Edit, Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
-from dkronpy.core.model.runs.statistics import JobStatistics
+from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.core.planner.counters import count_execution
 from dkronpy.core.values.units import DAY, MILLISECOND, MINUTE
 from dkronpy.storage.catalog.keys import Keys, encode
@@ -67,7 +68,15 @@ def state_after_runs(adopted: int) -> JobState:
     return state
 
 
-async def fill(data: Path, count: int, spread: bool, url: str) -> None:
+def records_after_deletion(keys: Keys, job: Job) -> list[tuple[str, bytes]]:
+    """Return what the store keeps of an ephemeral job that has just succeeded."""
+    now = time.time_ns()
+    state = JobState(adopted=now, purge=now, kept=True, figures=RunStatistics(origin=now))
+    edits = [(keys.edit(job.name, edit.since), encode(edit)) for edit in (Edit(job.since, job=job), Edit(now))]
+    return [(keys.state(job.name), encode(state)), *edits]
+
+
+async def fill(data: Path, options: argparse.Namespace, url: str) -> None:
     keys, since = Keys("dkron"), time.time_ns() - 10 * DAY
     store, history = SqliteStore(data / "store.db"), SqliteHistory(data / "history.db")
     await store.open()
@@ -82,16 +91,20 @@ async def fill(data: Path, count: int, spread: bool, url: str) -> None:
             model,
             name=f"customer-{number:07}",
             schedule=f"0 {number % 60} {(hour + number // 60 % 12) % 24} * * *",
-            spread=30 * MINUTE if spread else 0,
+            spread=30 * MINUTE if options.spread else 0,
             concurrency=Concurrency.FORBID,
             executor_config={"method": "POST", "url": f"{url}/customers/{number:07}/hooks/daily", "timeout": "10"},
         )
 
-    for start in range(0, count, BATCH):
-        jobs = [job(number) for number in range(start, min(start + BATCH, count))]
+    for start in range(0, options.jobs, BATCH):
+        jobs = [job(number) for number in range(start, min(start + BATCH, options.jobs))]
         states = [(keys.state(each.name), encode(state)) for each in jobs]
         await write_all(store, [*((keys.job(each.name), encode(each)) for each in jobs), *states])
         await history.write_statistics([replace(statistics, job=each.name) for each in jobs])
+    for start in range(0, options.finished, BATCH):
+        numbers = range(start, min(start + BATCH, options.finished))
+        jobs = [replace(job(number), name=f"once-{number:07}", ephemeral=True) for number in numbers]
+        await write_all(store, [record for each in jobs for record in records_after_deletion(keys, each)])
     tick = replace(model, name="tick", schedule="@every 1s", executor_config={"method": "GET", "url": f"{url}/tick"})
     records = {keys.job("tick"): tick, keys.state("tick"): JobState(since), keys.cursor(): Cursor(time.time_ns())}
     await write_all(store, [(key, encode(record)) for key, record in records.items()])
@@ -172,7 +185,7 @@ def measure_cluster(options: argparse.Namespace, url: str, calls: list[Call]) ->
         for server in servers:
             server.options = [option for option in server.options if not option.startswith("--bootstrap")]
         first.data.mkdir()
-        asyncio.run(fill(first.data, options.jobs, options.spread, url))
+        asyncio.run(fill(first.data, options, url))
         first.start([])
         until(lambda: calls, 300, "a run starts")
         with phase("growing to three servers", calls):
@@ -203,6 +216,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--jobs", type=int, default=1_000_000)
     parser.add_argument("--spread", action="store_true")
+    parser.add_argument("--finished", type=int, default=0)
     parser.add_argument("--cluster", action="store_true")
     parser.add_argument("--get", nargs="+", default=[], metavar="PATH", help="also measure these requests")
     parser.add_argument("--limit", type=int, default=1800, help="seconds after which the program gives up")
@@ -215,7 +229,7 @@ def main() -> None:
             return
         data = Path(folder) / "data"
         data.mkdir()
-        asyncio.run(fill(data, options.jobs, options.spread, url))
+        asyncio.run(fill(data, options, url))
         server = spawn(data, free_port())
         try:
             measure(server, calls, options.get)

@@ -232,7 +232,8 @@ class World:
         self.epoch += 1
         self.leaders += 1
         edits: dict[str, list[Edit]] = {}
-        for name in {*store.jobs, *store.states, *store.tombstones}:
+        with_state = (name for name, state in store.states.items() if not state.has_adopted_deletion)
+        for name in {*store.jobs, *with_state, *store.tombstones}:
             adopted = store.states.get(name, JobState()).adopted
             job = store.jobs.get(name)
             if job is None or job.since != adopted:

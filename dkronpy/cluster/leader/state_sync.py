@@ -141,7 +141,7 @@ async def read_unadopted_edits(catalog: Catalog) -> dict[str, Sequence[Edit]]:
 
 def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
     """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `by_job`."""
-    marked = (name for name in mirror.tombstones if name not in mirror.jobs and name not in mirror.states)
+    marked = (name for name in mirror.tombstones if name not in mirror.jobs and name not in mirror.unadopted)
     missing = [name for name in marked if name not in by_job]
     for name in mirror.unadopted:
         if name not in mirror.jobs:

@@ -143,6 +143,11 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.success_count + self.error_count + self.missed_count
 
     @property
+    def has_adopted_deletion(self) -> bool:
+        """Whether the last edit that the leader has adopted is a deletion, whose purge is still to come."""
+        return 0 < self.purge == self.adopted
+
+    @property
     def is_flapping(self) -> bool:
         return self.flapping is not None and self.flapping.is_active
 

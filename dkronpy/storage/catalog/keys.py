@@ -75,7 +75,7 @@ class Keys:
         self.edit = add(NumberedKind("edits", Edit, edit_life_cycle, mirrored=False))
         state_life_cycle = replace(SHARED_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)
         self.state = add(NamedKind("states", JobState, state_life_cycle, rename=Rename.state))
-        # A new leader finds deleted jobs by their states. A job whose state could be removed too early has a tombstone.
+        # A new leader finds deleted jobs by their states. If the state may be an earlier job's, there is a tombstone.
         self.tombstone = add(NamedKind("tombstones", Edit, LOCAL_JOB_LIFE_CYCLE))
         self.run = add(NumberedKind("runs", records.RunRecord, LOCAL_JOB_LIFE_CYCLE, rename=Rename.run))
         # A standby only copies the run requests that are planned for a later time.

@@ -52,6 +52,6 @@ class RecentEdits:
         if (state := self._mirror.states.get(name)) is None:
             return
         edits = [edit for edit in edits if edit.since >= state.value.adopted]
-        # A new leader also needs a deletion that is adopted, for as long as the job has a state.
+        # A new leader also needs a deletion that is adopted, if the name is used again while it has a state.
         if len(edits) > 1 or (edits and edits[0].job is None):
             self._by_job[name] = edits

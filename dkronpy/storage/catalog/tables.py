@@ -128,7 +128,7 @@ class MirrorTables:
         self.notable_states: dict[str, JobState] = {}
         """The states for which `is_notable` holds. Search these instead of `states`, which may have to be decoded."""
         self.unadopted: dict[str, None] = {}
-        """The jobs whose definitions the leader doesn't schedule by yet, and the deleted jobs that have a state."""
+        """The jobs whose states show that the leader has yet to adopt their definitions or deletions."""
         self.newest_job_time: TimeNs = 0
         """No job has a later `since`."""
         self.open_renames: dict[str, Rename] = {}
@@ -293,7 +293,11 @@ class MirrorTables:
         return () if is_same else (RecordChange("states", name, "", before, state),)
 
     def _index_adoption(self, name: str, job: Job | None, state: JobState | None) -> None:
-        if (state is None) if job is None else job.since == (0 if state is None else state.adopted):
+        if job is None:
+            is_adopted = state is None or state.has_adopted_deletion
+        else:
+            is_adopted = job.since == (0 if state is None else state.adopted)
+        if is_adopted:
             self.unadopted.pop(name, None)
         else:
             self.unadopted[name] = None

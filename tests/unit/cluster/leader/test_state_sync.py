@@ -69,8 +69,8 @@ async def stored(jobs: JobRecordWriter, *names: str) -> dict[str, list[Edit]]:
 
 
 @asynccontextmanager
-async def catalog() -> AsyncGenerator[tuple[BusyStore, Mirror, JobRecordWriter]]:
-    store = BusyStore()
+async def catalog(data=None) -> AsyncGenerator[tuple[BusyStore, Mirror, JobRecordWriter]]:
+    store = BusyStore(data)
     await store.open()
     mirror = Mirror(store, KEYS)
     store.catalog = Catalog(store, mirror, MemoryHistory(), time.time_ns, SecretCipher(lambda: [b"k" * 32]))
@@ -207,6 +207,36 @@ async def test_a_deletion_is_found_after_a_leader_that_missed_it_has_removed_the
         assert found["a"][1].job is None
         await jobs.purge({"a": mirror.last_job_deletion})
         assert await store.get(KEYS.tombstone("a")) is None
+
+
+@pytest.mark.parametrize("is_ephemeral", [False, True])
+async def test_a_restarted_server_only_reads_deleted_jobs_that_have_unadopted_edits(is_ephemeral: bool) -> None:
+    async with catalog() as (store, mirror, jobs):
+        for name in ("finished", "created-again", "deleted-again", "adopted-again"):
+            await edit(jobs, name)
+            await adopt(store, name, mirror.jobs[name].value.since)
+            await jobs.delete(name, by="")
+            state = JobState(adopted=mirror.last_job_deletion, purge=mirror.last_job_deletion, kept=is_ephemeral)
+            await mirror.wait_for_revision(await store.commit([], [Put(KEYS.state(name), encode(state))]))
+        used_again = ("created-again", "deleted-again", "adopted-again")
+        for name in used_again:
+            await edit(jobs, name)
+        state = replace(mirror.states["adopted-again"].value, adopted=mirror.jobs["adopted-again"].value.since)
+        await mirror.wait_for_revision(await store.commit([], [Put(KEYS.state("adopted-again"), encode(state))]))
+        await jobs.delete("deleted-again", by="")
+        await jobs.delete("adopted-again", by="")
+
+    async with catalog(store.data) as (restarted, _, jobs):
+        restarted.meanwhile = lambda _name: asyncio.sleep(0)
+        restarted.quiet = False
+        found = await read_unadopted_edits(restarted.catalog)
+        assert restarted.reads == len(used_again)
+        edits = await stored(jobs, *used_again)
+        assert found == {
+            "created-again": edits["created-again"][1:],
+            "deleted-again": edits["deleted-again"][1:],
+            "adopted-again": edits["adopted-again"][2:],
+        }
 
 
 @pytest.mark.parametrize("seed", range(10))
