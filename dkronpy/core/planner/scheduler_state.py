@@ -163,9 +163,12 @@ class SchedulerState(JobDefinitions):
         self.begin_edits(now)
         for name, backfill in snapshot.backfills.items():
             self.set_backfill(name, backfill)
+        yield
         deleted = [(name, state) for name, state in self.states.notable().items() if state.purge]
+        yield
         for name, state in sorted(deleted, key=lambda pair: pair[1].purge):
             self.plan_purge(name, state)
+            yield
 
     # ---- Requests from users.
 
@@ -329,6 +332,5 @@ class SchedulerState(JobDefinitions):
 
     def finished_ephemeral_jobs(self) -> list[str]:
         """Return the ephemeral jobs that have succeeded and whose run has left the store."""
-        spent = (self.jobs.get(name) for name, state in self.states.notable().items() if state.spent)
-        finished = [job.name for job in spent if job is not None and job.ephemeral]
+        finished = [name for name in self.states.spent_among(self.jobs) if self.jobs[name].ephemeral]
         return [name for name in finished if not any(run.succeeded for run in self.runs.of_job(name))]

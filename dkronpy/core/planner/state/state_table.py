@@ -4,7 +4,7 @@ mirror encodes most states, and the leader refers to the mirror's records instea
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterable, Iterator, Mapping, MutableMapping
+from collections.abc import Container, Iterable, Iterator, Mapping, MutableMapping
 from types import GenericAlias
 from typing import Final, Protocol
 
@@ -71,6 +71,10 @@ class StateTable(MutableMapping[str, JobState]):
     def notable(self, others: Iterable[str] = ()) -> dict[str, JobState]:
         """Return the states that are or may be notable, and those of the `others`."""
         return {name: self[name] for name in (*self._notable, *others) if name in self._entries}
+
+    def spent_among(self, jobs: Container[str]) -> list[str]:
+        """Return those of the jobs whose states are `spent`. Most notable states may belong to deleted jobs."""
+        return [name for name in self._notable if name in jobs and self[name].spent]
 
     def share(self, name: str, state: JobState) -> None:
         """Drop the table's own copy of a job's state if it equals `state`, which the mirror has just stored."""

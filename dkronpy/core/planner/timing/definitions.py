@@ -93,8 +93,8 @@ class JobDefinitions:
             if job.shadow:
                 self.shadows.add(job.name)
             yield
-        for name, state in self.states.notable().items():
-            if state.spent and name in self.jobs and self.jobs[name].ephemeral:
+        for name in self.states.spent_among(self.jobs):
+            if self.jobs[name].ephemeral:
                 self.timeline.remove(name)
 
     def adopt(self, job: Job) -> None:
