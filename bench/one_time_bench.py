@@ -1,9 +1,11 @@
 """Creates one-time jobs (`@at`, `ephemeral`) at a fixed rate, and shows whether anything in the server grows.
 
-    python bench/one_time_bench.py [--rate 500] [--seconds 600]
+    python bench/one_time_bench.py [--rate 500] [--seconds 600] [--cluster own|etcd]
 
 Each job calls a URL a few seconds after its creation. Its result is kept for 20 s instead of ten minutes, and its
 events in the audit log for 20 s instead of a year. So the figures rise for about that long.
+
+`--cluster` uses three servers with their own store or an outside etcd, and shows whether the deletions keep up.
 """
 
 from __future__ import annotations
@@ -22,19 +24,21 @@ import aiohttp
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import Agent, agent
-from bench.cluster import limit_time
+from bench.cluster import limit_time, prepared, wait_until_healthy
 from bench.usage import bare_call_seconds, processes, processor_seconds, proportional_mb
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
+from tests.support.agents.cluster import ClusterNode
 from tests.support.callbacks import Call, callback_job, receiving
 
+SHORT_RETENTION = ("--retention-ephemeral=20s", "--retention-activity=20s")
 LEAD_SECONDS = 5
 """How long after its creation a job is due."""
 STORED_KINDS = ("jobs", "states", "edits", "runs", "activity")
 HISTORY_TABLES = ("execution", "output", "job", "figures", "act")
 
 
-async def create(server: Agent, url: str, rate: int, seconds: int) -> int:
+async def create(address: str, url: str, rate: int, seconds: int) -> int:
     """Create jobs at this rate, as far as the server keeps up, and return their number. A name ends with the fire."""
     begun = time.time()
     numbers = iter(range(rate * seconds))
@@ -47,12 +51,13 @@ async def create(server: Agent, url: str, rate: int, seconds: int) -> int:
                 break
             fire = int(time.time()) + LEAD_SECONDS
             job = callback_job(f"once-{number}-{fire}", f"@at {format_rfc3339(fire * SECOND)}", url)
-            async with session.post("/v1/jobs", json=job | {"ephemeral": True}) as response:
+            job |= {"ephemeral": True, "tags": {"dkron_server": "true:1"}}
+            async with session.post("/v1/jobs", json=job) as response:
                 await response.read()
             created += 1
         return created
 
-    async with aiohttp.ClientSession(f"http://127.0.0.1:{server.port}", raise_for_status=True) as session:
+    async with aiohttp.ClientSession(f"http://{address}", raise_for_status=True) as session:
         return sum(await asyncio.gather(*(post(session) for _ in range(32))))
 
 
@@ -73,10 +78,16 @@ def sizes(server: Agent) -> dict[str, float]:
     }
 
 
+async def print_totals(created: int, calls: list[Call]) -> None:
+    await asyncio.sleep(LEAD_SECONDS + 3)
+    called = {call.job for call in calls}
+    print(f"{created:,} jobs created, {len(called):,} called, {len(calls) - len(called)} of them twice")
+
+
 async def measure(server: Agent, url: str, calls: list[Call], rate: int, seconds: int) -> None:
     named = processes(server.process.pid, server.data)
     before = processor_seconds(named)
-    creating = asyncio.create_task(create(server, url, rate, seconds))
+    creating = asyncio.create_task(create(f"127.0.0.1:{server.port}", url, rate, seconds))
     begun, interval, seen = time.time(), max(seconds // 20, 10), 0
     while not creating.done():
         since = time.time()
@@ -90,23 +101,43 @@ async def measure(server: Agent, url: str, calls: list[Call], rate: int, seconds
             print(" ".join(f"{name:>10}" for name in row))
         print(" ".join(f"{value:10,.0f}" for value in row.values()), flush=True)
     created = creating.result()
-    await asyncio.sleep(LEAD_SECONDS + 3)
-    called = {call.job for call in calls}
-    print(f"{created:,} jobs created, {len(called):,} called, {len(calls) - len(called)} of them twice")
+    await print_totals(created, calls)
     used = processor_seconds(named) - before
     print("processor for each job:", ", ".join(f"{name} {each / created * 1e6:,.0f} µs" for name, each in used.items()))
+
+
+async def measure_cluster(leader: ClusterNode, url: str, calls: list[Call], rate: int, seconds: int) -> None:
+    creating = asyncio.create_task(create(leader.http_addr, url, rate, seconds))
+    begun = time.time()
+    async with aiohttp.ClientSession(f"http://{leader.http_addr}", raise_for_status=True) as session:
+        while not creating.done():
+            await asyncio.wait([creating], timeout=max(seconds // 20, 10))
+            async with session.get("/v1/jobs?_start=0&_end=1") as response:
+                jobs = int(response.headers["X-Total-Count"])
+            memory = f"the leader takes {proportional_mb(leader.pid):.0f} MB"
+            print(f"{time.time() - begun:4.0f} s: {len(calls):,} calls, {jobs:,} jobs exist, {memory}", flush=True)
+    await print_totals(creating.result(), calls)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rate", type=int, default=500, help="jobs each second")
     parser.add_argument("--seconds", type=int, default=600)
+    parser.add_argument("--cluster", choices=["own", "etcd"])
     options = parser.parse_args()
     limit_time(options.seconds + 120)
     bare_calls = bare_call_seconds()
     calls: list[Call] = []
-    with receiving(calls.append) as url, agent("--retention-ephemeral=20s", "--retention-activity=20s") as server:
-        asyncio.run(measure(server, url, calls, options.rate, options.seconds))
+    with receiving(calls.append) as url:
+        if options.cluster:
+            settings = [*SHORT_RETENTION, "--profile=lan"]
+            with prepared(options.cluster, options=settings, members=1) as (cluster, outside):
+                cluster.start()
+                wait_until_healthy(cluster, outside)
+                asyncio.run(measure_cluster(cluster.wait_for_leader(), url, calls, options.rate, options.seconds))
+        else:
+            with agent(*SHORT_RETENTION) as server:
+                asyncio.run(measure(server, url, calls, options.rate, options.seconds))
     print(f"a bare call: {median(bare_calls + bare_call_seconds()) * 1e6:.0f} µs")
 
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Generator
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, TypeVar
 
 _Work = Coroutine[Any, Any, object]
+_Item = TypeVar("_Item")
 
 
 async def wait_for_event(event: asyncio.Event, timeout_seconds: float | None) -> bool:
@@ -24,6 +25,29 @@ async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
     for task in filter(None, tasks):
         task.cancel()
     await asyncio.gather(*filter(None, tasks), return_exceptions=True)
+
+
+async def run_for_each(items: Iterable[_Item], work: Callable[[_Item], Awaitable[object]], limit: int) -> None:
+    """Work on up to `limit` items at a time. After an error, take no more items, let the work that has begun finish,
+    and raise the first error."""
+    remaining = iter(items)
+    errors: list[Exception] = []
+
+    async def worker() -> None:
+        try:
+            for item in remaining:
+                if errors:
+                    return
+                await work(item)
+        except Exception as error:  # noqa: BLE001 -- raised below
+            errors.append(error)
+
+    async with asyncio.TaskGroup() as group:
+        workers = [group.create_task(worker()) for _ in range(limit)]
+    if errors:
+        raise errors[0]
+    for task in workers:
+        task.result()  # A TaskGroup ignores a task that a library has cancelled.
 
 
 class TaskEndedError(Exception):

@@ -30,11 +30,11 @@ from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, StoreConflictError, StoreError
 from dkronpy.util.backoff import Backoff
+from dkronpy.util.tasks import run_for_each
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-MAX_CONCURRENT_JOBS = 16
 EXECUTIONS_PER_PAGE = 500
 MAX_OLDER_RECORDS = 20
 """How many older history records are checked, because a record that merges many fires may reach the corrected time."""
@@ -86,25 +86,14 @@ class ClockCorrection:
         skew = max(cursor.time, *(job.value.since for job in mirror.jobs.values()), now) - now
         self.fault = f"the clock was {format_whole_seconds(skew)} ahead: correcting what was decided too early"
         log.warning("%s", self.fault)
-        names = iter(sorted({*mirror.jobs, *mirror.states, *mirror.tombstones}))
-        errors: list[LeadershipLostError] = []
 
-        async def work() -> None:
-            for name in names:
-                if errors:
-                    return
-                try:
-                    if self._is_affected(name, cursor, now):
-                        await self._correct_job(name, cursor, now)
-                except LeadershipLostError as error:  # let the other workers finish their commits
-                    errors.append(error)
-                await asyncio.sleep(0)
+        async def correct(name: str) -> None:
+            if self._is_affected(name, cursor, now):
+                await self._correct_job(name, cursor, now)
+            await asyncio.sleep(0)
 
-        async with asyncio.TaskGroup() as group:
-            for _ in range(MAX_CONCURRENT_JOBS):
-                group.create_task(work())
-        if errors:
-            raise errors[0]
+        names = sorted({*mirror.jobs, *mirror.states, *mirror.tombstones})
+        await run_for_each(names, correct, contract.MAX_BACKGROUND_REQUESTS)
         await self._correct_others(max(now, self._resources.now()))
         if mirror.cursor is not None:
             guard = Guard(self._resources.keys.cursor(), mirror.cursor.revision)

@@ -16,6 +16,8 @@ import msgspec
 # Keys are text, values are bytes. Every change gives its key a new revision. Revisions grow with every commit of the
 # store and never repeat, even if a key is deleted and created again.
 
+MAX_BACKGROUND_REQUESTS = 16
+"""How many requests bulk work may have in flight. This leaves room for the leader's commits in a connection pool."""
 MAX_COMMIT_PARTS = 60
 """The number of guards plus operations in one commit that every store accepts. Consul allows 64, DynamoDB 100."""
 MAX_COMMIT_BYTES = 350_000

@@ -7,7 +7,7 @@ import gc
 
 import pytest
 
-from dkronpy.util.tasks import TaskEndedError, start_critical_task, translate_spurious_cancel
+from dkronpy.util.tasks import TaskEndedError, run_for_each, start_critical_task, translate_spurious_cancel
 
 
 async def returns() -> None:
@@ -90,3 +90,24 @@ async def test_tells_a_cancelled_caller_from_a_call_that_a_library_gave_up() -> 
     caller.cancel()
     with pytest.raises(asyncio.CancelledError):
         await caller
+
+
+async def test_after_an_error_begun_work_finishes_and_no_more_begins() -> None:
+    failed = asyncio.Event()
+    finished = []
+
+    async def work(number: int) -> None:
+        if number == 2:
+            failed.set()
+            raise OSError("broken")
+        await failed.wait()
+        finished.append(number)
+
+    with pytest.raises(OSError, match="broken"):
+        await run_for_each(range(10), work, 3)
+    assert finished == [0, 1]
+
+
+async def test_work_that_a_library_cancels_does_not_count_as_done() -> None:
+    with pytest.raises(asyncio.CancelledError):
+        await run_for_each([1], lambda _: is_cancelled_by_a_library(), 3)

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
@@ -28,7 +27,16 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import Writer, check_startable, guard_unchanged, is_owned_by_directory
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, list_all, split_into_commits
+from dkronpy.storage.store.contract import (
+    MAX_BACKGROUND_REQUESTS,
+    Delete,
+    Guard,
+    Operation,
+    Put,
+    list_all,
+    split_into_commits,
+)
+from dkronpy.util.tasks import run_for_each
 
 MAX_ANCESTORS = 50
 """A job's ancestors (parents, their parents and so on) are limited because its commit guards each of them."""
@@ -250,7 +258,7 @@ class JobRecordWriter(Writer):
         if (state := self._mirror.states.get(name)) is None:  # without a state, a later leader would miss the deletion
             guards.append(Guard(keys.state(name), 0))
             operations.append(Put(keys.state(name), encode(JobState())))
-        elif state.value.adopted < current.value.created:
+        elif state.value.has_adopted_deletion or state.value.adopted < current.value.created:
             # The state may belong to an earlier job of this name, and a leader that hasn't seen this job may remove it.
             operations.append(Put(keys.tombstone(name), edit))
         # Each kind of record declares what happens to it when its job is deleted.
@@ -259,9 +267,8 @@ class JobRecordWriter(Writer):
     async def delete_ephemeral(self, created: Mapping[str, TimeNs]) -> dict[str, writing.JobError]:
         """Delete ephemeral jobs in few commits, and return the errors of those that can't be deleted. `created` has the
         time of each job's creation, so that a later job of the same name stays."""
-        waiting = deque(created.items())
-        while waiting:
-            await self._delete_together(waiting)
+        commits = self._plan_joint_deletions(created, await self._guard_dependencies())
+        await run_for_each(commits, lambda commit: self._commit(*commit), MAX_BACKGROUND_REQUESTS)
         refusals: dict[str, writing.JobError] = {}
         for name, time in created.items():
             while name not in refusals and (current := self._find_created(name, time)) is not None:
@@ -273,12 +280,18 @@ class JobRecordWriter(Writer):
                     refusals[name] = error
         return refusals
 
-    async def _delete_together(self, waiting: deque[tuple[str, TimeNs]]) -> None:
-        """Take as many jobs as fit into one commit, and try to delete those that concern no other records."""
-        guards = [await self._guard_dependencies()]
+    def _plan_joint_deletions(
+        self, created: Mapping[str, TimeNs], dependency_guard: Guard
+    ) -> Iterator[tuple[list[Guard], list[Operation]]]:
+        """Yield independent commits that delete those jobs which concern no other records."""
+        guards = [dependency_guard]
         operations: list[Operation] = []
-        while waiting and len(guards) + len(operations) + _MAX_PARTS_OF_DELETION <= self._store.max_parts:
-            if (current := self._find_created(*waiting.popleft())) is None or current.value.source:
+        for name, time in created.items():
+            if len(guards) + len(operations) + _MAX_PARTS_OF_DELETION > self._store.max_parts:
+                yield guards, operations
+                guards = [dependency_guard]
+                operations = []
+            if (current := self._find_created(name, time)) is None or current.value.source:
                 continue
             with contextlib.suppress(writing.JobError):  # `delete` reports it.
                 own_guards, own_operations, cascade = self._plan_deletion(current, _EPHEMERAL_AUTHOR)
@@ -286,7 +299,7 @@ class JobRecordWriter(Writer):
                     guards += own_guards
                     operations += [*own_operations, *cascade.operations]
         if operations:
-            await self._commit(guards, operations)
+            yield guards, operations
 
     def _find_created(self, name: str, created: TimeNs) -> Versioned[Job] | None:
         current = self._mirror.jobs.get(name)
@@ -296,16 +309,21 @@ class JobRecordWriter(Writer):
         """Delete the edits, tombstones, links and ping URLs of deleted jobs, up to the time given for each job."""
         keys = self._keys
         old: list[str] = []
-        for name, until in deleted.items():
+
+        async def prepare(name: str) -> None:
+            until = deleted[name]
             if (ping := self._mirror.pings.get(name)) is not None and ping.value.since <= until:
                 await self._store.commit([guard_unchanged(keys.ping(name), ping)], [Delete(keys.ping(name))])
             if (tombstone := self._mirror.tombstones.get(name)) is not None and tombstone.value.since <= until:
                 key = keys.tombstone(name)
                 await self._store.commit([guard_unchanged(key, tombstone)], [Delete(key)])
             links = self._mirror.links.get(name, {})
-            old += [keys.link(name, id) for id, link in links.items() if link.value.since <= until]
+            old.extend(keys.link(name, id) for id, link in links.items() if link.value.since <= until)
             edits = await list_all(self._store, keys.edit.prefix(name))
-            old += [entry.key for entry in edits if entry.key <= keys.edit(name, until)]
+            old.extend(entry.key for entry in edits if entry.key <= keys.edit(name, until))
+
+        await run_for_each(deleted, prepare, MAX_BACKGROUND_REQUESTS)
+        # The order matters: a job's deletion must remain its newest edit until the others are gone.
         for operations in split_into_commits(map(Delete, old), self._store.max_parts):
             await self._store.commit([], operations)
 

@@ -239,6 +239,15 @@ async def test_a_restarted_server_only_reads_deleted_jobs_that_have_unadopted_ed
         }
 
 
+async def test_the_deletion_of_a_copy_with_an_old_creation_time_is_found() -> None:
+    """A standby's copy of a job may have been created before the standby deleted an earlier job of that name."""
+    async with catalog() as (store, mirror, jobs):
+        records = {KEYS.state("a"): JobState(adopted=20, purge=20), KEYS.job("a"): Job("a", since=21, created=10)}
+        await mirror.wait_for_revision(await store.commit([], [Put(key, encode(records[key])) for key in records]))
+        await jobs.delete("a", by="")
+        assert await read_unadopted_edits(store.catalog) == await stored(jobs, "a")
+
+
 @pytest.mark.parametrize("seed", range(10))
 async def test_remembered_edits_are_those_in_the_store(seed: int) -> None:
     rng = random.Random(seed)

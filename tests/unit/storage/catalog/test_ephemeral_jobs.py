@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from msgspec.structs import replace
 
 from dkronpy.storage.catalog.writing import HasDependentsError
+from dkronpy.storage.store.contract import MAX_BACKGROUND_REQUESTS
 from tests.support.storage.memory_store import MemoryData
 from tests.unit.storage.catalog.server import JOB, NOW, server
 
@@ -48,3 +51,32 @@ async def test_a_job_that_another_server_has_just_changed_does_not_keep_the_othe
         store.commit = after_an_edit
         assert await jobs.delete_ephemeral({"changed": NOW, "done": NOW}) == {}
         assert not mirror.jobs
+
+
+class Overlaps:
+    """Wraps a store's method, and counts how many calls of it overlap at most."""
+
+    def __init__(self, method):
+        self.method = method
+        self.current = self.most = 0
+
+    async def __call__(self, *args, **kwargs):
+        self.current += 1
+        self.most = max(self.most, self.current)
+        await asyncio.sleep(0)
+        result = await self.method(*args, **kwargs)
+        self.current -= 1
+        return result
+
+
+async def test_deleting_and_purging_overlap_a_limited_number_of_requests() -> None:
+    async with server(data := MemoryData()) as (store, mirror, jobs):
+        names = [f"job{number}" for number in range(250)]
+        for name in names:
+            await jobs.put(replace(JOB, name=name), by="me")
+        store.commit, store.list = Overlaps(store.commit), Overlaps(store.list)
+        assert await jobs.delete_ephemeral(dict.fromkeys(names, NOW)) == {}
+        await jobs.purge(dict.fromkeys(names, NOW + 1))
+        assert not mirror.jobs
+        assert not [key for key in data.entries if "/edits/" in key]
+        assert store.commit.most == store.list.most == MAX_BACKGROUND_REQUESTS
