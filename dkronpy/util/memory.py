@@ -13,8 +13,8 @@ _M_ARENA_MAX: Final = -8
 def use_one_malloc_arena() -> None:
     """Make all threads allocate from one arena, unless `MALLOC_ARENA_MAX` is set. Call this before any thread starts.
 
-    By default, glibc gives each thread an arena whose free memory the others can't use. Short-lived threads get
-    different arenas in turn, so the process would keep the buffers of a large metrics scrape many times over."""
+    By default, glibc gives each thread an arena whose free memory the others can't use. A busy server then grows
+    even while the amount of live data stays the same."""
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)  # musl has neither this function nor arenas.
     if mallopt is not None and "MALLOC_ARENA_MAX" not in os.environ:
         mallopt(_M_ARENA_MAX, 1)
