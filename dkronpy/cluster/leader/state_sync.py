@@ -25,6 +25,7 @@ from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.util.time_slices import cooperatively
 
 WATCH_GAP_MESSAGE: Final = "the watch of the store was interrupted for so long that edits are missing"
+_JOBS_PER_READ: Final = 250
 
 
 async def load_scheduler_state(resources: LeaderResources, epoch: int) -> SchedulerState:
@@ -126,17 +127,25 @@ async def read_unadopted_edits(catalog: Catalog) -> dict[str, Sequence[Edit]]:
             missing = _find_jobs_to_read(mirror, by_job)
             if not missing:
                 return {name: edits for name, edits in by_job.items() if edits}
-            for name in missing:
-                if (recent := catalog.recent_edits.find(name)) is not None:
-                    by_job[name] = recent
-                    continue
-                concurrent_changes: list[Edit] = []
-                by_job[name] = concurrent_changes
-                stored = await catalog.jobs.list_edits(name)
-                edits = [edit for edit in stored if edit.since >= _adopted_at(mirror, name)]
-                for edit in concurrent_changes:
-                    _append_if_newer(edits, edit)
-                by_job[name] = edits
+            for start in range(0, len(missing), _JOBS_PER_READ):
+                await _read_edits(catalog, missing[start : start + _JOBS_PER_READ], by_job)
+
+
+async def _read_edits(catalog: Catalog, names: Sequence[str], by_job: dict[str, list[Edit]]) -> None:
+    """Put the unadopted edits of these jobs into `by_job`, to which the watch appends in the meantime."""
+    unknown: list[str] = []
+    for name in names:
+        recent = catalog.recent_edits.find(name)
+        by_job[name] = recent or []
+        if recent is None:
+            unknown.append(name)
+    if not unknown:
+        return
+    for name, stored in zip(unknown, await catalog.jobs.list_edits_of_each(unknown), strict=True):
+        edits = [edit for edit in stored if edit.since >= _adopted_at(catalog.mirror, name)]
+        for edit in by_job[name]:
+            _append_if_newer(edits, edit)
+        by_job[name] = edits
 
 
 def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:

@@ -83,10 +83,11 @@ class MovableStore(Store):
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         store, offset = await self._current()
         page = await store.list(prefix, after=after, limit=limit)
-        if not offset:
-            return page
-        entries = tuple([StoreEntry(entry.key, entry.value, entry.revision + offset) for entry in page.entries])
-        return Page(entries, page.revision + offset, page.more)
+        return Page(_add_offsets(page.entries, offset), page.revision + offset, page.more) if offset else page
+
+    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+        store, offset = await self._current()
+        return [_add_offsets(entries, offset) for entries in await store.list_each(prefixes)]
 
     async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent]]:
         store, offset = await self._current()
@@ -162,6 +163,10 @@ async def write_all(store: Store, pairs: Iterable[tuple[str, bytes | None]]) -> 
             raise outcome
         revisions |= {operation.key: outcome for operation in batch}
     return revisions
+
+
+def _add_offsets(entries: Iterable[StoreEntry], offset: int) -> tuple[StoreEntry, ...]:
+    return tuple([StoreEntry(entry.key, entry.value, entry.revision + offset) for entry in entries])
 
 
 def _add_offset(entry: StoreEntry | None, offset: int) -> StoreEntry | None:

@@ -11,6 +11,8 @@ from typing import Final
 
 import msgspec
 
+from dkronpy.util.tasks import run_for_each
+
 # ---- The interface of every store: guarded, atomic commits, paged reads, and watches without gaps.
 #
 # Keys are text, values are bytes. Every change gives its key a new revision. Revisions grow with every commit of the
@@ -117,6 +119,11 @@ def is_lease_renewal(operations: Sequence[Operation]) -> bool:
     return len(operations) == 1 and isinstance(operations[0], LeaseRenewal)
 
 
+def is_leader_step(operations: Sequence[Operation]) -> bool:
+    """Return whether a commit holds the leader's scheduling decisions."""
+    return bool(operations) and isinstance(operations[-1], CursorMove)
+
+
 def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_parts: int = MAX_COMMIT_PARTS) -> None:
     """Raise CommitTooLargeError if a commit exceeds the limits. Raise ValueError if two of its operations have the same
     key, or a key is not valid Unicode."""
@@ -126,7 +133,7 @@ def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_par
     size = len("".join([*keys, *[guard.key for guard in guards]]).encode())
     size += sum([len(operation.value) for operation in operations if isinstance(operation, Put)])
     max_bytes = MAX_COMMIT_BYTES
-    if operations and isinstance(operations[-1], CursorMove):
+    if is_leader_step(operations):
         max_bytes += _BYTES_PER_EXTRA_PART * (max_parts - MAX_COMMIT_PARTS)
     if size > max_bytes:
         largest = max((o for o in operations if isinstance(o, Put)), key=lambda put: len(put.value), default=None)
@@ -164,6 +171,17 @@ class Store(ABC):
         """Return up to `limit` entries whose keys start with `prefix` and follow the key `after`, in key order (by code
         point). Each page of a listing is read at its own revision. A watch from the first page's revision misses
         nothing. Raises StoreUnavailableError."""
+
+    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+        """Return what `list_all` returns for each of a few hundred prefixes, in their order. Raises
+        StoreUnavailableError."""
+        found: dict[str, Sequence[StoreEntry]] = {}
+
+        async def read(prefix: str) -> None:
+            found[prefix] = await list_all(self, prefix)
+
+        await run_for_each(prefixes, read, MAX_BACKGROUND_REQUESTS)
+        return [found[prefix] for prefix in prefixes]
 
     @abstractmethod
     def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:

@@ -66,6 +66,10 @@ class MonitoredStore(Store):
         with self._track_outcome():
             return await self._store.list(prefix, after=after, limit=limit)
 
+    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+        with self._track_outcome():
+            return await self._store.list_each(prefixes)
+
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         try:  # repeats `_track_outcome`, because a context manager is too slow for this hot path
             revision = await self._store.commit(guards, operations)

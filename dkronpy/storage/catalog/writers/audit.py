@@ -154,6 +154,9 @@ class ArchivedStore(Store):
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         return await self._store.list(prefix, after=after, limit=limit)
 
+    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+        return await self._store.list_each(prefixes)
+
     def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:
         return self._store.watch(prefix, revision)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 import msgspec
@@ -319,10 +319,11 @@ class JobRecordWriter(Writer):
                 await self._store.commit([guard_unchanged(key, tombstone)], [Delete(key)])
             links = self._mirror.links.get(name, {})
             old.extend(keys.link(name, id) for id, link in links.items() if link.value.since <= until)
-            edits = await list_all(self._store, keys.edit.prefix(name))
-            old.extend(entry.key for entry in edits if entry.key <= keys.edit(name, until))
 
         await run_for_each(deleted, prepare, MAX_BACKGROUND_REQUESTS)
+        listings = await self._store.list_each([keys.edit.prefix(name) for name in deleted])
+        for (name, until), edits in zip(deleted.items(), listings, strict=True):
+            old.extend(entry.key for entry in edits if entry.key <= keys.edit(name, until))
         # The order matters: a job's deletion must remain its newest edit until the others are gone.
         for operations in split_into_commits(map(Delete, old), self._store.max_parts):
             await self._store.commit([], operations)
@@ -331,6 +332,11 @@ class JobRecordWriter(Writer):
         """Return every change of a job's definition, oldest first."""
         entries = await list_all(self._store, self._keys.edit.prefix(name))
         return [self._keys.edit.decode(entry.value) for entry in entries]
+
+    async def list_edits_of_each(self, names: Sequence[str]) -> list[list[Edit]]:
+        """Do `list_edits` for a few hundred jobs in few requests."""
+        listings = await self._store.list_each([self._keys.edit.prefix(name) for name in names])
+        return [[self._keys.edit.decode(entry.value) for entry in entries] for entries in listings]
 
     async def find_author(self, job: Job) -> str:
         """Return who wrote this definition of a job, or "" if that is no longer known."""

@@ -133,9 +133,12 @@ class ConsulEndpoints:
         call = self._call_any if priority else self._call
         return await call(_ConsulRequest(path, accepted, body, idempotent=False))
 
-    async def read(self, path: str, body: bytes | None = None, *, accepted: Set[int] = _OK_STATUSES) -> ConsulResponse:
-        """Send a GET, or with a `body` a PUT that changes nothing. Raises what `write` raises."""
-        return await self._call(_ConsulRequest(path, accepted, body))
+    async def read(
+        self, path: str, body: bytes | None = None, *, accepted: Set[int] = _OK_STATUSES, priority: bool = False
+    ) -> ConsulResponse:
+        """Send a GET, or with a `body` a PUT that changes nothing. See `write` for `priority` and the errors."""
+        call = self._call_any if priority else self._call
+        return await call(_ConsulRequest(path, accepted, body))
 
     async def check_version(self) -> None:
         """Raise StoreUnavailableError if Consul is too old or no machine answers. Accept a Consul that hides its

@@ -57,11 +57,15 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         return log
 
     async def get(self, key: str) -> StoreEntry | None:
-        try:
-            pairs = await transactions.read(self._require_open().endpoints, Op("get", _DATA_PREFIX + key))
-        except TransactionRejectedError:  # the key does not exist
-            return None
-        return _to_entry(pairs[0])
+        [entry] = await self.get_all([key])
+        return entry
+
+    async def get_all(self, keys: Sequence[str]) -> Sequence[StoreEntry | None]:
+        endpoints = self._require_open().endpoints
+        found: dict[str, StoreEntry] = {}
+        for start in range(0, len(keys), contract.MAX_COMMIT_PARTS):
+            found |= await _read_entries(endpoints, keys[start : start + contract.MAX_COMMIT_PARTS])
+        return [found.get(key) for key in keys]
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         log = self._require_open()
@@ -92,15 +96,18 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         guarded = {guard.key for guard in guards}
         # The log may only list deletions of keys that exist, so keys that are deleted without a guard are read first.
         unguarded_deletes = [op.key for op in operations if not isinstance(op, Put) and op.key not in guarded]
+        # The leader commits one step at a time, so every wait behind users' requests would lower the rate of runs.
+        priority = contract.is_lease_renewal(operations) or contract.is_leader_step(operations)
         reason = ""
         for _ in range(_MAX_COMMIT_ATTEMPTS):
             segment = await log.current_segment()
-            unguarded = await _read_revisions(log.endpoints, unguarded_deletes)
+            found = await _read_entries(log.endpoints, unguarded_deletes, priority=priority)
+            unguarded = {key: found[key].revision if key in found else 0 for key in unguarded_deletes}
             self._transaction_number = (self._transaction_number + 1) % _TRANSACTION_NUMBER_LIMIT
             transaction = _ConsulTransaction(self._transaction_number, guards, operations, unguarded)
             body, size = await transaction.build_request(log, segment)
             try:
-                pairs = await transactions.write(log.endpoints, body, priority=contract.is_lease_renewal(operations))
+                pairs = await transactions.write(log.endpoints, body, priority=priority)
             except TransactionRejectedError as error:
                 failed_guard = transaction.first_failed_guard(problem.op_index for problem in error.problems)
                 if failed_guard is not None:
@@ -192,20 +199,22 @@ def _revision_check(key: str, revision: int) -> Op:
     return Op("check-not-exists", _DATA_PREFIX + key)
 
 
-async def _read_revisions(endpoints: ConsulEndpoints, keys: Sequence[str]) -> dict[str, int]:
-    """Return the revision of each key, or 0 if the key is absent."""
-    revisions = dict.fromkeys(keys, 0)
+async def _read_entries(
+    endpoints: ConsulEndpoints, keys: Sequence[str], *, priority: bool = False
+) -> dict[str, StoreEntry]:
+    """Read those of the keys that exist. The keys must fit into one transaction."""
     present = list(keys)
     while present:
+        gets = [Op("get", _DATA_PREFIX + key) for key in present]
         try:
-            pairs = await transactions.read(endpoints, *(Op("get", _DATA_PREFIX + key) for key in present))
+            pairs = await transactions.read(endpoints, *gets, priority=priority)
         except TransactionRejectedError as error:
             # One absent key fails the whole read, so the read is repeated without the absent keys.
             missing = {problem.op_index for problem in error.problems}
             present = [key for number, key in enumerate(present) if number not in missing]
         else:
-            return revisions | {pair.key[len(_DATA_PREFIX) :]: pair.modify_index for pair in pairs}
-    return revisions
+            return {entry.key: entry for entry in map(_to_entry, pairs)}
+    return {}
 
 
 def _to_entry(pair: KvPair) -> StoreEntry:

@@ -95,13 +95,15 @@ def access_denied_error(key: str) -> StoreUnavailableError:
     return StoreUnavailableError(f"Consul denied access to {key!r}; {PERMISSION_HINT}")
 
 
-async def read(endpoints: ConsulEndpoints, *ops: Op) -> list[KvPair]:
+async def read(endpoints: ConsulEndpoints, *ops: Op, priority: bool = False) -> list[KvPair]:
     """Send a read-only transaction, which sees one consistent state. The `get` operations must come first in `ops`.
     Raises TransactionRejectedError or StoreUnavailableError.
 
     Consul omits keys that the token may not read. This function detects that for `get`, `read_tree` for a prefix."""
     try:
-        response = await endpoints.read("txn?consistent", encode(ops), accepted=_TRANSACTION_STATUSES)
+        response = await endpoints.read(
+            "txn?consistent", encode(ops), accepted=_TRANSACTION_STATUSES, priority=priority
+        )
     except ConsulCallError as error:
         what = "rejected" if error.failure is CallFailureKind.REJECTED else "did not answer"
         raise StoreUnavailableError(f"Consul {what} a read: {error}") from error

@@ -40,6 +40,8 @@ T = TypeVar("T", rpc.RangeResponse, rpc.TxnResponse)
 MAX_TRANSACTION_OPERATIONS = 128
 """The number of operations that etcd allows in a transaction, unless its --max-txn-ops is lower."""
 MIN_VERSION = (3, 4)
+SHORT_LISTING_KEYS = 16
+"""Listings of up to this many keys share a transaction, whose answer is then no larger than a page."""
 LARGE_LISTING_KEYS = 50_000
 
 
@@ -85,17 +87,28 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         return _to_entry(response.kvs[0]) if response.kvs else None
 
     async def get_all(self, keys: Sequence[str]) -> Sequence[StoreEntry | None]:
+        responses = await self._read_ranges([rpc.RangeRequest(key=key.encode()) for key in keys])
+        return [_to_entry(response.kvs[0]) if response.kvs else None for response in responses]
+
+    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+        ranges = map(prefix_range, prefixes)
+        requests = [rpc.RangeRequest(key=first, range_end=end, limit=SHORT_LISTING_KEYS) for first, end in ranges]
+        responses = dict(zip(prefixes, await self._read_ranges(requests), strict=True))
+        longer = [prefix for prefix, response in responses.items() if response.more]
+        found = dict(zip(longer, await super().list_each(longer), strict=True))
+        return [found[prefix] if prefix in found else [*map(_to_entry, responses[prefix].kvs)] for prefix in prefixes]
+
+    async def _read_ranges(self, ranges: Sequence[rpc.RangeRequest]) -> Sequence[rpc.RangeResponse]:
+        """Read many ranges in few transactions."""
         endpoints = self._require_open()
 
-        async def read(first: int) -> Sequence[StoreEntry | None]:
-            part = keys[first : first + contract.MAX_COMMIT_PARTS]
-            request = rpc.TxnRequest(success=[{"request_range": {"key": key.encode()}} for key in part])
-            response = await self._read(endpoints, lambda connection: connection.transact(request))
-            values = [result.response_range.kvs for result in response.responses]
-            return [_to_entry(kvs[0]) if kvs else None for kvs in values]
+        async def read(first: int) -> rpc.TxnResponse:
+            part = ranges[first : first + contract.MAX_COMMIT_PARTS]
+            request = rpc.TxnRequest(success=[rpc.RequestOp(request_range=each) for each in part])
+            return await self._read(endpoints, lambda connection: connection.transact(request))
 
-        parts = await asyncio.gather(*map(read, range(0, len(keys), contract.MAX_COMMIT_PARTS)))
-        return [entry for part in parts for entry in part]
+        parts = await asyncio.gather(*map(read, range(0, len(ranges), contract.MAX_COMMIT_PARTS)))
+        return [result.response_range for part in parts for result in part.responses]
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         if (response := await self._read_nearby(prefix, after, limit)) is None:

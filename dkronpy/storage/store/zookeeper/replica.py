@@ -101,16 +101,28 @@ class ZooKeeperReplica:
         self._index = None
         return StoreUnavailableError(f"something else has changed {tree.ROOT_PATH} in ZooKeeper: {reason}")
 
-    async def get(self, key: str) -> StoreEntry | None:
-        """Implement `Store.get`."""
+    async def get_all(self, keys: Sequence[str]) -> list[StoreEntry | None]:
+        """Implement `Store.get_all`."""
         await self.catch_up()
-        [data] = await self._session.read([tree.key_path(key)])
-        if data is None:
-            return None
-        entry = _to_entry(key, data)
+        entries = await self._read_entries(keys)
+        return [entries.get(key) for key in keys]
+
+    async def list_each(self, prefixes: Sequence[str]) -> list[list[StoreEntry]]:
+        """Implement `Store.list_each`."""
+        await self.catch_up()
+        index = await self.get_index()
+        listings = [index.keys_under(prefix) for prefix in prefixes]
+        entries = await self._read_entries([key for keys in listings for key in keys])
+        return [[entries[key] for key in keys if key in entries] for keys in listings]
+
+    async def _read_entries(self, keys: Sequence[str]) -> dict[str, StoreEntry]:
+        """Read those of the keys that exist, and note their revisions in the index."""
+        nodes = await self._session.read(list(map(tree.key_path, keys)))
+        entries = {key: _to_entry(key, data) for key, data in zip(keys, nodes, strict=True) if data is not None}
         if self._index is not None:
-            self._index.record_revision(key, entry.revision)
-        return entry
+            for key, entry in entries.items():
+                self._index.record_revision(key, entry.revision)
+        return entries
 
     async def read_page(self, prefix: str, after: str, limit: int) -> Page:
         """Implement `Store.list`. Nodes are read one by one, some perhaps before a commit and some after it. Changes

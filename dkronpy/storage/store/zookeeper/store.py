@@ -72,10 +72,17 @@ class ZooKeeperStore(ChangeLogStore[ZooKeeperWriter]):
                 await asyncio.sleep(_OPEN_RETRY_SECONDS)
 
     async def get(self, key: str) -> StoreEntry | None:
-        return await self._require_open().replica.get(key)
+        [entry] = await self.get_all([key])
+        return entry
+
+    async def get_all(self, keys: Sequence[str]) -> Sequence[StoreEntry | None]:
+        return await self._require_open().replica.get_all(keys) if keys else ()
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         return await self._require_open().replica.read_page(prefix, after, limit)
+
+    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+        return await self._require_open().replica.list_each(prefixes)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         contract.check_size(guards, operations)

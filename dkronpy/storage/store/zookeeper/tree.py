@@ -186,6 +186,11 @@ class KeyIndex:
         keys = [key for key in listed[:limit] if key.startswith(prefix)]
         return keys, len(listed) > limit and listed[limit].startswith(prefix)
 
+    def keys_under(self, prefix: str) -> list[str]:
+        """Return all keys with `prefix`, in order."""
+        end = bisect_right(self._names, prefix, key=lambda name: name[: len(prefix)])
+        return self._names[bisect_left(self._names, prefix) : end]
+
     def batches_to_trim(self) -> list[int]:
         """Return the batches that the next transaction should delete, oldest first."""
         to_trim: list[int] = []

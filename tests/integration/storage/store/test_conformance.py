@@ -86,6 +86,15 @@ class TestCommit:
         ]
         assert not await store.get_all([])
 
+    async def test_lists_many_prefixes(self, store: Store) -> None:
+        keys = ["a", "a/", "a/1", "a/ä", "a0", "ab/1", "ä/1", *(f"long/{n:02}" for n in range(40))]
+        revision = await store.commit([], [Put(key, key.encode()) for key in keys])
+        prefixes = ["long/", "a/", *(f"absent{n}/" for n in range(MAX_COMMIT_PARTS)), "ä/", "a", "a/"]
+        assert [list(entries) for entries in await store.list_each(prefixes)] == [
+            [StoreEntry(key, key.encode(), revision) for key in keys if key.startswith(prefix)] for prefix in prefixes
+        ]
+        assert not await store.list_each([])
+
     async def test_every_commit_has_a_greater_revision(self, store: Store) -> None:
         revisions = [await store.commit([], [Put("a", b"same")]) for _ in range(3)]
         assert revisions == sorted(set(revisions))

@@ -18,6 +18,7 @@ from dkronpy.storage.store.consul.endpoints import MAX_CONNECTIONS
 from dkronpy.storage.store.consul.store import ConsulStore
 from dkronpy.storage.store.contract import (
     CompactedError,
+    CursorMove,
     Delete,
     Guard,
     LeaseRenewal,
@@ -290,7 +291,7 @@ class TestCluster:
             await soon(store)
 
 
-async def test_a_renewal_does_not_wait_for_a_free_connection() -> None:
+async def test_the_leader_does_not_wait_for_a_free_connection() -> None:
     consul = shared(Consul)
     async with Proxy(consul.address) as proxy, opened(consul.store(proxy.address)) as store:
 
@@ -301,6 +302,7 @@ async def test_a_renewal_does_not_wait_for_a_free_connection() -> None:
         stuck = [asyncio.create_task(store.commit([], [Put("stuck", b"")])) for _ in range(MAX_CONNECTIONS)]
         await eventually(all_in_use)
         assert await store.commit([], [LeaseRenewal("lease", b"")]) > 0
+        assert await store.commit([], [Delete("lease"), Delete("absent"), CursorMove("cursor", b"")]) > 0
         assert not any(commit.done() for commit in stuck)
         proxy.cut()
         await asyncio.gather(*stuck, return_exceptions=True)

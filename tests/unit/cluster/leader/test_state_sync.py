@@ -22,7 +22,7 @@ from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writers.secrets import SecretCipher
-from dkronpy.storage.store.contract import Delete, Page, Put
+from dkronpy.storage.store.contract import Delete, Page, Put, list_all
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
 from tests.support.waiting import eventually
@@ -54,6 +54,10 @@ class BusyStore(MemoryStore):
         finally:
             self.quiet = False
         return page
+
+    async def list_each(self, prefixes):
+        """Read one job after the other, so that each `meanwhile` falls between known reads."""
+        return [await list_all(self, prefix) for prefix in prefixes]
 
 
 _edits = itertools.count()
