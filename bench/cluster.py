@@ -19,6 +19,7 @@ from dkronpy.cluster.replication.data_directory import DataDirectory
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.processes import runners
 from tests.support.storage.etcd import Etcd, running_cluster
+from tests.support.storage.stores import SERVERS
 
 STORES = {"own": "their own store", "etcd": "an outside etcd"}
 _ENDING = {signal.SIGALRM, signal.SIGINT, signal.SIGHUP, signal.SIGTERM}
@@ -49,13 +50,14 @@ def cluster(*, servers: int = 3, agents: int = 0, options: Sequence[str] = ()) -
 def prepared(
     store: str, *, servers: int = 3, agents: int = 0, options: Sequence[str] = (), members: int = 3
 ) -> Generator[tuple[Cluster, Sequence[Etcd]]]:
-    """Yield a cluster on one of `STORES` whose nodes don't run yet, and the running `members` of its outside etcd, if
-    it has one. Stop all processes when the block ends."""
+    """Yield a cluster whose nodes don't run yet, and the running `members` of its outside etcd, if it has one. `store`
+    is `own` or the name of a backend. Stop all processes when the block ends."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="dkron-bench-")))
         outside = stack.enter_context(running_cluster(folder, members if store == "etcd" else 0))
+        other = None if store in STORES else SERVERS[store]
         # Forked processes would share memory.
-        made = Cluster(folder, servers=servers, agents=agents, options=options, store=None, fork=False)
+        made = Cluster(folder, servers=servers, agents=agents, options=options, store=other, fork=False)
         for server in made.servers:
             server.options += [option for member in outside for option in member.options]
             server.etcd_port = None if outside else server.etcd_port
@@ -73,8 +75,10 @@ def wait_until_healthy(running: Cluster, outside: Sequence[Etcd]) -> None:
     def healthy(server: ClusterNode) -> bool:
         if not server.alive:
             raise SystemExit(f"{server.name} has ended:\n{server.logged()[-2000:]}")
-        complete = outside or len(DataDirectory(server.data).load_membership().voters) == len(running.servers)
-        return bool(complete) and server.knows_leader()
+        if outside or running.store:
+            return server.knows_leader()
+        voters = DataDirectory(server.data).load_membership().voters
+        return len(voters) == len(running.servers) and server.knows_leader()
 
     for server in running.servers:
         until(lambda server=server: healthy(server), 300, f"{server.name} is healthy")

@@ -1,11 +1,11 @@
 """Creates one-time jobs (`@at`, `ephemeral`) at a fixed rate, and shows whether anything in the server grows.
 
-    python bench/one_time_bench.py [--rate 500] [--seconds 600] [--cluster own|etcd]
+    python bench/one_time_bench.py [--rate 500] [--seconds 600] [--cluster own|BACKEND [--history DATABASE]]
 
 Each job calls a URL a few seconds after its creation. Its result is kept for 20 s instead of ten minutes, and its
 events in the audit log for 20 s instead of a year. So the figures rise for about that long.
 
-`--cluster` uses three servers with their own store or an outside etcd, and shows whether the deletions keep up.
+`--cluster` uses three servers with their own store or an external one, and shows whether the deletions keep up.
 """
 
 from __future__ import annotations
@@ -14,8 +14,10 @@ import argparse
 import asyncio
 import sqlite3
 import sys
+import tempfile
 import time
-from contextlib import closing
+from collections.abc import Generator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from statistics import median
 
@@ -30,12 +32,16 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from tests.support.agents.cluster import ClusterNode
 from tests.support.callbacks import Call, callback_job, receiving
+from tests.support.storage.databases import MariaDb, MongoDb, Postgres
+from tests.support.storage.stores import SERVERS
 
 SHORT_RETENTION = ("--retention-ephemeral=20s", "--retention-activity=20s")
 LEAD_SECONDS = 5
 """How long after its creation a job is due."""
 STORED_KINDS = ("jobs", "states", "edits", "runs", "activity")
 HISTORY_TABLES = ("execution", "output", "job", "figures", "act")
+DATABASES = {"postgresql": (Postgres, "public"), "mysql": (MariaDb, "sys"), "mongodb": (MongoDb, "test")}
+"""Each server with the name of a schema that needs no creation."""
 
 
 async def create(address: str, url: str, rate: int, seconds: int) -> int:
@@ -119,18 +125,32 @@ async def measure_cluster(leader: ClusterNode, url: str, calls: list[Call], rate
     await print_totals(creating.result(), calls)
 
 
+@contextmanager
+def history_options(database: str | None) -> Generator[list[str]]:
+    """Run the database, if one is named, and yield the options that make servers use it."""
+    if database is None:
+        yield []
+        return
+    kind, schema = DATABASES[database]
+    with tempfile.TemporaryDirectory() as folder, kind(Path(folder)) as server:
+        yield [f"--history={server.dsn(schema)}"]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rate", type=int, default=500, help="jobs each second")
     parser.add_argument("--seconds", type=int, default=600)
-    parser.add_argument("--cluster", choices=["own", "etcd"])
+    parser.add_argument("--cluster", choices=["own", *SERVERS])
+    parser.add_argument("--history", choices=DATABASES)
     options = parser.parse_args()
+    if options.history and not options.cluster:
+        parser.error("--history needs --cluster")
     limit_time(options.seconds + 120)
     bare_calls = bare_call_seconds()
     calls: list[Call] = []
-    with receiving(calls.append) as url:
+    with receiving(calls.append) as url, history_options(options.history) as history:
         if options.cluster:
-            settings = [*SHORT_RETENTION, "--profile=lan"]
+            settings = [*SHORT_RETENTION, *history, "--profile=lan"]
             with prepared(options.cluster, options=settings, members=1) as (cluster, outside):
                 cluster.start()
                 wait_until_healthy(cluster, outside)

@@ -255,8 +255,10 @@ class DeletionQueue:
         async def work() -> None:
             request = self._resources.mirror.clears.get(name)
             if request is not None:
-                await self._delete_histories({name: request.value.until})
-                self._inbox.cleared.append((name, request.value.until))
+                until = request.value.until
+                async with self._statistics.write_lock:
+                    await _retry(lambda: self._resources.history.delete(name, until=until), HistoryError)
+                self._inbox.cleared.append((name, until))
                 self._wake()
 
         self._queue.put_nowait(work)
@@ -283,7 +285,8 @@ class DeletionQueue:
         await asyncio.sleep(0 if is_behind else BATCH_DELAY_SECONDS)
 
     async def _purge(self, jobs: Mapping[str, TimeNs]) -> None:
-        await self._delete_histories(jobs)
+        async with self._statistics.write_lock:
+            await _retry(lambda: self._resources.history.delete_many(jobs), HistoryError)
         await _retry(lambda: self._resources.catalog.jobs.purge(jobs), StoreError)
         self._inbox.purged.extend(jobs)
         self._wake()
@@ -292,11 +295,6 @@ class DeletionQueue:
         refusals = await _retry(lambda: self._resources.catalog.jobs.delete_ephemeral(jobs), StoreError)
         for name, error in refusals.items():
             log.warning("can't delete an ephemeral job that has succeeded: %s", error, extra={"job": name})
-
-    async def _delete_histories(self, jobs: Mapping[str, TimeNs]) -> None:
-        delete = self._resources.history.delete
-        async with self._statistics.write_lock:
-            await _retry(lambda: asyncio.gather(*(delete(job, until=time) for job, time in jobs.items())), HistoryError)
 
 
 async def _retry(work: Callable[[], Awaitable[_Value]], expected: type[Exception]) -> _Value:

@@ -22,6 +22,8 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputC
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE, DurationNs, TimeNs
 from dkronpy.storage.history.text import Needle
+from dkronpy.storage.store.contract import MAX_BACKGROUND_REQUESTS
+from dkronpy.util.tasks import run_for_each
 
 # ---- The audit log. Its events are first written to the key-value store, then copied here and pruned there.
 
@@ -337,6 +339,11 @@ class History(ABC):
 
         Skipped executions that ended before `until` are deleted too, because a cancelled request for a later time has a
         group in the future."""
+
+    async def delete_many(self, jobs: Mapping[str, TimeNs]) -> None:
+        """Do `delete` for each of a few hundred jobs, up to its time. Writes that haven't returned yet may be missed.
+        Backends combine the requests, because one-time jobs must be deleted as fast as their runs are written."""
+        await run_for_each(jobs, lambda job: self.delete(job, until=jobs[job]), MAX_BACKGROUND_REQUESTS)
 
     @abstractmethod
     async def move(self, keys: Sequence[ExecutionKey], job: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import abstractmethod
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -38,7 +38,7 @@ from dkronpy.storage.history.contract import (
 from dkronpy.storage.history.output import MAX_OUTPUT_LIMIT_BYTES, read_output, read_tails
 from dkronpy.storage.history.pruning import Pruner, TransactionRunner
 from dkronpy.storage.history.rules import count_by_day, newest_first, recent_dates, time_range_of_days
-from dkronpy.storage.history.tables import IndexProgress, T, Work
+from dkronpy.storage.history.tables import IndexProgress, T, Tables, Work
 from dkronpy.storage.history.text import Needle
 from dkronpy.util.tasks import translate_spurious_cancel
 
@@ -166,6 +166,14 @@ _EXECUTIONS_PER_TRANSACTION = 200
 """The number of executions that one transaction deletes or rewrites. It is small so that other writes get a turn."""
 _EXECUTIONS_PER_MOVE = 25
 """Moving an execution also copies its output."""
+_MAX_JOINT_DELETIONS = 2500
+"""Jobs that have this many executions in all are deleted one by one, because each of them fills transactions."""
+
+
+async def _find_records(jobs: Sequence[str], tables: Tables) -> tuple[list[ExecutionKey], list[str]]:
+    """Return the executions of these jobs, and those of the jobs that have statistics."""
+    keys = await tables.keys_of_jobs(jobs, _MAX_JOINT_DELETIONS)
+    return keys, [record.job for record in await tables.get_statistics(jobs)]
 
 
 class DatabaseHistory(History):
@@ -270,6 +278,25 @@ class DatabaseHistory(History):
             (last,) = await self._apply_changes([runs])
         self._pruner.mark_due(job)
         return deleted
+
+    async def delete_many(self, jobs: Mapping[str, TimeNs]) -> None:
+        if not jobs:
+            return
+        await self.catch_up()
+        keys, with_statistics = await self._read_for_pruning(partial(_find_records, list(jobs)))
+        if len(keys) == _MAX_JOINT_DELETIONS:
+            await super().delete_many(jobs)
+            return
+        with_later_runs = {job: jobs[job] for job, group, _, _ in keys if group > jobs[job]}
+        await super().delete_many(with_later_runs)
+        if with_statistics:
+            await self._apply_changes([changes.DeleteStatistics(job, jobs[job]) for job in with_statistics])
+        keys = sorted(key for key in keys if key[0] not in with_later_runs)
+        for start in range(0, len(keys), _EXECUTIONS_PER_TRANSACTION):
+            await self._apply_changes([changes.RemoveRuns(keys[start : start + _EXECUTIONS_PER_TRANSACTION])])
+        deleted = Counter(key[0] for key in keys)
+        for job in jobs:
+            self._pruner.mark_emptied(job, deleted[job])
 
     async def move(self, keys: Sequence[ExecutionKey], job: str) -> None:
         for start in range(0, len(keys), _EXECUTIONS_PER_MOVE):

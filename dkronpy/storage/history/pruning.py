@@ -73,6 +73,13 @@ class Pruner:
         """Check a job in the next round. If it has no executions left, that makes the pruner forget it."""
         self._due[job] = None
 
+    def mark_emptied(self, job: str, deleted: int) -> None:
+        """Forget a job whose executions are all deleted. That needs no check if the pruner has only counted them."""
+        if self._unchecked.get(job) == deleted and job not in self._expires_at:
+            del self._unchecked[job]
+        else:
+            self.mark_due(job)
+
     def check_all(self) -> None:
         """Check every job again: any of them may have changed."""
         self._retention = None

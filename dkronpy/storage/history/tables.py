@@ -61,6 +61,10 @@ class Tables(ABC):
     async def get_executions(self, keys: Collection[ExecutionKey]) -> ExecutionsByKey: ...
 
     @abstractmethod
+    async def keys_of_jobs(self, jobs: Collection[str], limit: int) -> list[ExecutionKey]:
+        """Return at most `limit` executions of one or more jobs, in any order."""
+
+    @abstractmethod
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
         """Return the executions with this id in the system that ran them, in any order."""
 

@@ -58,6 +58,9 @@ class MongoTables(Tables):
         executions = await self._find_executions({"_id": {"$in": [_id(key) for key in keys]}})
         return {execution.key: execution for execution in executions}
 
+    async def keys_of_jobs(self, jobs: Collection[str], limit: int) -> list[ExecutionKey]:
+        return await self._find_keys({"job": {"$in": list(jobs)}}, "job", limit)
+
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
         return await self._find_executions({EXTERNAL_ID_FIELD: external_id})
 

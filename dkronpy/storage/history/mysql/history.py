@@ -29,6 +29,7 @@ log = logging.getLogger(__name__)
 _SET_MODE_SQL = "SET SESSION sql_mode = 'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION'"
 _TLS_OPTIONS = frozenset({"sslmode", "sslrootcert", "sslcert", "sslkey"})
 _TLS_MODES = ("disable", "require", "verify-ca", "verify-full")
+_ROWS_PER_DELETION = 200
 
 
 class MysqlConnection(RowByRowConnection):
@@ -63,6 +64,13 @@ class MysqlConnection(RowByRowConnection):
     async def execute_many(self, statement: str, rows: Rows) -> None:
         async with self._connection.cursor() as cursor:
             await cursor.executemany(statement, [[_encode_value(value) for value in row] for row in rows])
+
+    async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
+        # The driver only combines insertions. It would send a deletion for each row, and wait for its answer.
+        same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in columns)
+        for start in range(0, len(rows), _ROWS_PER_DELETION):
+            source, parameters = self.inline_table(columns, rows[start : start + _ROWS_PER_DELETION])
+            await self.fetch(f"DELETE {table} FROM {source} {self.join} {table} ON {same}", **parameters)
 
     def inline_table(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
         parameters: Parameters = {}

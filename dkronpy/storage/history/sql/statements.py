@@ -85,7 +85,7 @@ class SqlConnection(ABC):
 
 
 class RowByRowConnection(SqlConnection):
-    """Inserts and deletes with one statement that is executed for each row."""
+    """Inserts with one statement that is executed for each row."""
 
     placeholder: ClassVar = "?"
 
@@ -96,10 +96,6 @@ class RowByRowConnection(SqlConnection):
     async def insert(self, table: str, columns: Columns, rows: Rows, conflict_clause: str) -> None:
         values = ", ".join([self.placeholder] * len(columns))
         await self.execute_many(f"INSERT INTO {table} ({', '.join(columns)}) VALUES ({values}) {conflict_clause}", rows)
-
-    async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
-        conditions = " AND ".join(f"{column} = {self.placeholder}" for column in columns)
-        await self.execute_many(f"DELETE FROM {table} WHERE {conditions}", rows)
 
 
 # ---- The audit log, in the table `act`.

@@ -84,6 +84,11 @@ class SqlTables(Tables):
         executions = [_decode(row[0]) for row in await self._look_up("record", "execution", KEY_COLUMNS, keys)]
         return {execution.key: execution for execution in executions}
 
+    async def keys_of_jobs(self, jobs: Collection[str], limit: int) -> list[ExecutionKey]:
+        in_jobs, names = self._sql.one_of("job", jobs)
+        statement = f"SELECT {_KEY_LIST_SQL} FROM execution WHERE {in_jobs} LIMIT :limit"
+        return [_key_from_row(row) for row in await self._sql.fetch(statement, **names, limit=limit)]
+
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
         if "\0" in external_id:  # some databases reject it
             return []

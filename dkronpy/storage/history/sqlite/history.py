@@ -49,6 +49,10 @@ class SqliteConnection(RowByRowConnection):
     async def execute_many(self, statement: str, rows: Rows) -> None:
         self._connection.executemany(statement, rows)
 
+    async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
+        conditions = " AND ".join(f"{column} = ?" for column in columns)
+        await self.execute_many(f"DELETE FROM {table} WHERE {conditions}", rows)
+
     def inline_table(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
         # One parameter keeps the statement the same for any number of rows.
         values = ", ".join(f"json_extract(value, '$[{n}]') AS {column}" for n, column in enumerate(columns))

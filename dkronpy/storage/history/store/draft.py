@@ -4,7 +4,7 @@ writes the statistics of jobs. `store/keys.py` describes the keys, and `store/wr
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -195,10 +195,18 @@ async def _write_statistics_batch(store: Store, prefix: str, batch: Sequence[Job
             return
 
 
-async def delete_statistics(store: Store, prefix: str, job: str, before: TimeNs) -> None:
-    """Delete the job's statistics if their counting started before the time `before`."""
-    while (entry := await store.get(prefix + job)) is not None:
-        if decode_statistics(entry.value).figures.origin >= before:
+async def delete_statistics(store: Store, prefix: str, jobs: Mapping[str, TimeNs]) -> None:
+    """Delete each job's statistics if their counting started before its time in `jobs`."""
+    size = contract.MAX_COMMIT_PARTS // 2  # Each job needs a guard and a deletion.
+    while True:
+        stored = await store.get_all([prefix + job for job in jobs])
+        guards = [
+            Guard(entry.key, entry.revision)
+            for entry, before in zip(stored, jobs.values(), strict=True)
+            if entry is not None and decode_statistics(entry.value).figures.origin < before
+        ]
+        with suppress(contract.StoreConflictError):  # another server has written meanwhile, so compare again
+            for start in range(0, len(guards), size):
+                batch = guards[start : start + size]
+                await store.commit(batch, [Delete(guard.key) for guard in batch])
             return
-        with suppress(contract.StoreConflictError):
-            await store.commit([Guard(prefix + job, entry.revision)], [Delete(prefix + job)])

@@ -66,13 +66,16 @@ from dkronpy.storage.store.contract import (
 # ---- Deletes executions that the retention no longer keeps from a key-value store, in small batches.
 
 
-async def delete(writer: StoreHistoryWriter, job: str, until: TimeNs) -> int:
-    """Implement `History.delete` for the executions."""
-    records = await writer.load(job)
-    to_delete = [record for record in records.oldest_first() if is_deleted_until(record, until)]
-    await writer.change(records.remove(to_delete))
-    await _flush_and_summarize(writer, job, records)
-    return len(to_delete)
+async def delete(writer: StoreHistoryWriter, jobs: Mapping[str, TimeNs]) -> int:
+    """Delete the executions of each job as `History.delete` does, and return their number."""
+    by_job = await writer.load_each(list(jobs))
+    deleted = 0
+    for job, records in by_job.items():
+        to_delete = [record for record in records.oldest_first() if is_deleted_until(record, jobs[job])]
+        await writer.change(records.remove(to_delete))
+        deleted += len(to_delete)
+    await _flush_and_summarize(writer, by_job)
+    return deleted
 
 
 async def rewrite(writer: StoreHistoryWriter, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
@@ -99,7 +102,7 @@ async def _prune_job(writer: StoreHistoryWriter, job: str, policy: RetentionPoli
         records.merge_limit = merging[-1]
         await writer.set_merge_limit(job, merging[-1])
     await writer.change(records.merge())
-    await _flush_and_summarize(writer, job, records)
+    await _flush_and_summarize(writer, {job: records})
     pruned += len(merging)
     new_summary = writer.summaries.get(job)
     if pruned < budget and new_summary is not None:
@@ -121,15 +124,17 @@ async def _drop_oldest(writer: StoreHistoryWriter, job: str, summary: RetentionS
     return len(to_delete[:budget])
 
 
-async def _flush_and_summarize(writer: StoreHistoryWriter, job: str, records: JobRecords) -> None:
-    """Commit the changes, and update the job's summary."""
-    if not records and writer.merge_limit(job) >= 0:
-        await writer.set_merge_limit(job, -1)
+async def _flush_and_summarize(writer: StoreHistoryWriter, by_job: Mapping[str, JobRecords]) -> None:
+    """Commit the changes, and update the jobs' summaries."""
+    for job, records in by_job.items():
+        if not records and writer.merge_limit(job) >= 0:
+            await writer.set_merge_limit(job, -1)
     await writer.flush()
-    if records:
-        writer.summaries[job] = records.summary()
-    else:
-        writer.summaries.pop(job, None)
+    for job, records in by_job.items():
+        if records:
+            writer.summaries[job] = records.summary()
+        else:
+            writer.summaries.pop(job, None)
 
 
 # ---- The history itself. It needs no separate database, but keeps less.
@@ -141,6 +146,8 @@ MAX_RUNS_PER_JOB = 100
 MAX_OUTPUT_BYTES = 16_384
 
 _MAX_WRITE_ATTEMPTS = 5
+_JOBS_PER_DELETION = 125
+"""After this many jobs, other writes get a turn."""
 
 
 class StoreHistory(History):
@@ -250,9 +257,17 @@ class StoreHistory(History):
             return await self._reader.daily_counts_of_jobs(jobs, dates)
 
     async def delete(self, job: str, *, until: TimeNs) -> int:
+        return await self._delete({job: until})
+
+    async def delete_many(self, jobs: Mapping[str, TimeNs]) -> None:
+        items = list(jobs.items())
+        for start in range(0, len(items), _JOBS_PER_DELETION):
+            await self._delete(dict(items[start : start + _JOBS_PER_DELETION]))
+
+    async def _delete(self, jobs: Mapping[str, TimeNs]) -> int:
         with self._direct_access():
-            await delete_statistics(self._store, self._keys.statistics_prefix, job, until)
-        return await self._enqueue(lambda writer: delete(writer, job, until))
+            await delete_statistics(self._store, self._keys.statistics_prefix, jobs)
+        return await self._enqueue(lambda writer: delete(writer, jobs))
 
     async def move(self, keys: Sequence[ExecutionKey], job: str) -> None:
         await self._enqueue(lambda writer: writer.move(keys, job))

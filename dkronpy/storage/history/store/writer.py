@@ -154,6 +154,14 @@ class StoreHistoryWriter:
         """Return all committed records of a job."""
         return JobRecords(await self.records_after(job, ""), self.merge_limit(job))
 
+    async def load_each(self, jobs: Sequence[str]) -> dict[str, JobRecords]:
+        """Do `load` for many jobs in few requests."""
+        listings = await self._store.list_each([self._keys.job_prefix(job) for job in jobs])
+        return {
+            job: JobRecords([decode_record(entry.value) for entry in entries], self.merge_limit(job))
+            for job, entries in zip(jobs, listings, strict=True)
+        }
+
     async def records_after(self, job: str, after: str) -> list[Execution]:
         """Return the job's records whose sort keys follow `after`, newest first."""
         prefix = self._keys.job_prefix(job)

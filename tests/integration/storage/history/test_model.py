@@ -39,8 +39,8 @@ class Write:
 
 @dataclass(frozen=True)
 class Delete:
-    job: str
-    until: int
+    jobs: dict[str, int]
+    together: bool
 
 
 @dataclass(frozen=True)
@@ -80,7 +80,7 @@ def chunks(draw: st.DrawFn) -> OutputChunk:
 
 
 writes = st.builds(Write, st.lists(runs | idles, max_size=6), st.lists(chunks(), max_size=3))
-deletes = st.builds(Delete, jobs, groups)
+deletes = st.builds(Delete, st.dictionaries(jobs, groups, min_size=1), st.booleans())
 ages = st.none() | st.integers(0, 3).map(lambda days: days * DAY)
 retentions = st.builds(
     RetentionPolicy,
@@ -166,8 +166,11 @@ async def check_deletes_and_retention(make: Make, steps: Sequence[Write | Delete
                 match step:
                     case Write(executions, chunks):
                         await one.write(executions, chunks)
-                    case Delete(job, until):
-                        await one.delete(job, until=until)
+                    case Delete(times, together=True):
+                        await one.delete_many(times)
+                    case Delete(times):
+                        for job, until in times.items():
+                            await one.delete(job, until=until)
                     case Prune(retention, own, batch):
                         while await one.prune(retention, overrides=own, now=T0 + 2 * DAY + SECOND, batch=batch):
                             pass

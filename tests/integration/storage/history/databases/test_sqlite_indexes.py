@@ -69,6 +69,7 @@ async def test_no_statement_scans_or_sorts(path: Path) -> None:
         await history.write([idle("a", T0)], [])
         await history.delete("a", until=T0 + 50)
         await history.delete("a", until=T0 + 500)
+        await history.delete_many({"a": T0 + 500, "b": T0})
 
         assert len(statements) > 150
         for connection in connections:
