@@ -149,7 +149,7 @@ class World:
         since = max(self._skewed(), old.since + 1)
         if name not in self.store.states:
             self.store.states[name] = JobState()
-        elif self.store.states[name].adopted < old.created:
+        elif self.store.states[name].has_adopted_deletion or self.store.states[name].adopted < old.created:
             self.store.tombstones[name] = since
         self._edit(name, Edit(since))
 

@@ -107,7 +107,11 @@ class ClockCorrection:
         mirror = self._resources.mirror
         job = _value(mirror.jobs.get(name))
         state = _value(mirror.states.get(name))
-        if job is None or state is None or job.since > now or state.adopted != job.since or name in mirror.executions:
+        if state is None or name in mirror.executions:
+            return True
+        if job is None:
+            return name in mirror.tombstones or not correction.was_deleted_before_rewind(state, now)
+        if job.since > now or state.adopted != job.since:
             return True
         if state.early is not None or state != correction.without_future_runs(state, now):
             return True

@@ -26,6 +26,8 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 TRIAL_RETENTION_NS = 600 * SECOND
 """How long the result of a trial run can be read."""
+MAX_EXPIRIES_PER_STEP = 2000
+"""After an outage, the results of all finished one-time jobs have expired. Handling them at once would delay runs."""
 _MAX_DECISIONS_PER_PORTION = 20
 
 
@@ -176,7 +178,9 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
     """Delete the histories of deleted jobs that have no runs left, then their states."""
     kept = scheduler.kept_results
     postponed = scheduler.postponed_purges
-    while kept and next(iter(kept.values())) + scheduler.ephemeral_retention <= now:
+    for _ in range(MAX_EXPIRIES_PER_STEP):
+        if not kept or next(iter(kept.values())) + scheduler.ephemeral_retention > now:
+            break
         name, until = kept.popitem(last=False)
         scheduler.purging[name] = until
     while scheduler.purge_times and scheduler.purge_times[0][0] <= now:

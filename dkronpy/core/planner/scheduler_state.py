@@ -332,5 +332,5 @@ class SchedulerState(JobDefinitions):
 
     def finished_ephemeral_jobs(self) -> list[str]:
         """Return the ephemeral jobs that have succeeded and whose run has left the store."""
-        finished = [name for name in self.states.spent_among(self.jobs) if self.jobs[name].ephemeral]
+        finished = self.states.spent_among(self.jobs)
         return [name for name in finished if not any(run.succeeded for run in self.runs.of_job(name))]

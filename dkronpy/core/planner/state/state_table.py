@@ -4,12 +4,13 @@ mirror encodes most states, and the leader refers to the mirror's records instea
 from __future__ import annotations
 
 import functools
-from collections.abc import Container, Iterable, Iterator, Mapping, MutableMapping
+from collections.abc import Iterable, Iterator, Mapping, MutableMapping
 from types import GenericAlias
 from typing import Final, Protocol
 
 import msgspec
 
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.util.buffers import trimmed
 
@@ -72,9 +73,9 @@ class StateTable(MutableMapping[str, JobState]):
         """Return the states that are or may be notable, and those of the `others`."""
         return {name: self[name] for name in (*self._notable, *others) if name in self._entries}
 
-    def spent_among(self, jobs: Container[str]) -> list[str]:
-        """Return those of the jobs whose states are `spent`. Most notable states may belong to deleted jobs."""
-        return [name for name in self._notable if name in jobs and self[name].spent]
+    def spent_among(self, jobs: Mapping[str, Job]) -> list[str]:
+        """Return the ephemeral jobs whose states are `spent`. Most notable states may belong to deleted jobs."""
+        return [name for name in self._notable if name in jobs and jobs[name].ephemeral and self[name].spent]
 
     def share(self, name: str, state: JobState) -> None:
         """Drop the table's own copy of a job's state if it equals `state`, which the mirror has just stored."""

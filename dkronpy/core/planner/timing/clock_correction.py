@@ -105,6 +105,12 @@ def correction_time(
     return now if max(cursor.time, *edit_times, 0) > now + MAX_CLOCK_SKEW_NS else None
 
 
+def was_deleted_before_rewind(state: JobState, now: TimeNs) -> bool:
+    """Return whether this state is that of a deleted job for which nothing was decided since `rewind_time(now)`."""
+    is_past = state.has_adopted_deletion and state.purge < rewind_time(now)
+    return is_past and state.early is None and state == _correct_state(state, now)
+
+
 def adopted_definitions(state: JobState, job: Job | None, edits: Sequence[Edit]) -> DefinitionTimeline:
     """Return the definitions that the leader has scheduled by. `edits` may be empty if it uses the newest."""
     if job is not None and not edits:

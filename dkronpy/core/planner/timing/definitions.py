@@ -94,8 +94,7 @@ class JobDefinitions:
                 self.shadows.add(job.name)
             yield
         for name in self.states.spent_among(self.jobs):
-            if self.jobs[name].ephemeral:
-                self.timeline.remove(name)
+            self.timeline.remove(name)
 
     def adopt(self, job: Job) -> None:
         """Schedule the job by this definition from the cursor on."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -127,6 +128,24 @@ async def test_a_tombstone_moves_with_its_deletion() -> None:
         (moved,) = await resources.catalog.jobs.list_edits("gone")
         assert moved.since <= time.time_ns()
         assert resources.mirror.tombstones["gone"].value == moved
+
+
+async def test_reads_nothing_of_jobs_that_were_deleted_before_the_corrected_time(monkeypatch) -> None:
+    async with leading() as bench:
+        resources, correction = await stopped(bench)
+        keys, now = resources.keys, time.time_ns()
+        long_ago = now - 2 * REWIND_MARGIN_NS
+        states = {
+            "old": JobState(adopted=long_ago, purge=long_ago),
+            "recent": JobState(adopted=now, purge=now),
+            "fired-later": JobState(adopted=long_ago, purge=long_ago, settled=(now + DAY,)),
+            "unadopted": JobState(adopted=long_ago),
+        }
+        records = {keys.state(name): state for name, state in states.items()}
+        await write(resources, **records, **{keys.cursor(): Cursor(now + DAY, "", 9)})
+        monkeypatch.setattr(resources.history, "query", query := AsyncMock(wraps=resources.history.query))
+        await correction.run()
+        assert {call.args[0].job for call in query.call_args_list} == states.keys() - {"old"}
 
 
 async def test_nothing_changes_if_nothing_lies_in_the_future() -> None:

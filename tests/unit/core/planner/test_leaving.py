@@ -11,6 +11,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.planner.adoption import MAX_EXPIRIES_PER_STEP
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
@@ -101,3 +102,11 @@ def test_the_oldest_results_of_ephemeral_jobs_go_first_after_the_configured_time
     found.ephemeral_retention = 2
     assert purged(found, NOW) == [("d", NOW - 3), ("c", NOW - 2)]
     assert purged(found, NOW + 1) == [("b", NOW - 1)]
+
+
+def test_results_that_expired_during_an_outage_are_spread_over_steps():
+    state = JobState(adopted=NOW - 60 * MINUTE, purge=NOW - 60 * MINUTE, kept=True)
+    states = {f"job{number}": state for number in range(MAX_EXPIRIES_PER_STEP + 3)}
+    snapshot = SchedulerSnapshot({}, states, (), {}, {}, {}, Cursor(NOW), None)
+    found = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
+    assert [len(purged(found, NOW + step)) for step in range(3)] == [MAX_EXPIRIES_PER_STEP, 3, 0]
