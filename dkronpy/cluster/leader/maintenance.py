@@ -44,6 +44,7 @@ async def prune_history(history: History, settings: Settings, jobs: JobTable, is
     retention = default_retention(settings)
     default = retention
     overrides = dict[str, RetentionPolicy]()
+    policies_expire_at = 0.0
     has_more = False
     failures = FirstFailureLogger(log)
     jump_detector = ClockJumpDetector(wall_clock_offset(time.time_ns()))
@@ -56,7 +57,9 @@ async def prune_history(history: History, settings: Settings, jobs: JobTable, is
             stable_since = time.monotonic_ns()
         try:
             if leads:
-                if not has_more:
+                # A busy history may always have more to delete, and must still follow changed limits.
+                if not has_more or time.monotonic() >= policies_expire_at:
+                    policies_expire_at = time.monotonic() + PRUNE_INTERVAL_SECONDS
                     stable_for = time.monotonic_ns() - stable_since
                     default = without_untrusted_age_limits(retention, stable_for)
                     overrides = await _job_policies(jobs, retention, stable_for)

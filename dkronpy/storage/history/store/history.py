@@ -32,7 +32,7 @@ from dkronpy.storage.history.contract import (
     StoredOutput,
     decode_cursor,
 )
-from dkronpy.storage.history.database import MAX_BATCH_RECORDS, HistoryWriteQueue
+from dkronpy.storage.history.database import HistoryWriteQueue
 from dkronpy.storage.history.options import HistoryOptions
 from dkronpy.storage.history.output import read_segments, read_segments_tail, with_chunk
 from dkronpy.storage.history.rules import is_deleted_until, next_expiry, recent_dates, select_for_deletion
@@ -148,6 +148,8 @@ MAX_OUTPUT_BYTES = 16_384
 _MAX_WRITE_ATTEMPTS = 5
 _JOBS_PER_DELETION = 125
 """After this many jobs, other writes get a turn."""
+_JOBS_PER_PRUNING = 20
+"""The same for pruning. It counts jobs, not records, so that a turn deletes more when pruning falls behind."""
 
 
 class StoreHistory(History):
@@ -278,11 +280,7 @@ class StoreHistory(History):
     async def prune(
         self, retention: RetentionPolicy, *, overrides: RetentionByJob = NO_OVERRIDES, now: TimeNs, batch: int = 1000
     ) -> bool:
-        for remaining in range(batch, 0, -MAX_BATCH_RECORDS):
-            budget = min(remaining, MAX_BATCH_RECORDS)
-            if not await self._enqueue(partial(self._prune_batch, retention, overrides, now, budget)):
-                return False
-        return True
+        return await self._enqueue(partial(self._prune_batch, retention, overrides, now, batch))
 
     async def _prune_batch(
         self, policy: RetentionPolicy, overrides: RetentionByJob, now: TimeNs, budget: int, writer: StoreHistoryWriter
@@ -292,11 +290,16 @@ class StoreHistory(History):
         if not writer.has_all_summaries:
             return True
         default = self._cap_retention(policy)
-        for job, summary in list(writer.summaries.items()):
+        pruned_jobs = 0
+        for _ in range(len(writer.summaries)):
+            job, summary = next(iter(writer.summaries.items()))
+            # The jobs take turns, or the first ones would use up every batch as long as they keep running.
+            writer.summaries.move_to_end(job)
             job_policy = self._cap_retention(overrides[job]) if job in overrides else default
             if summary is None or summary.may_exceed(job_policy, now):
                 budget -= max(await _prune_job(writer, job, job_policy, now, budget), 1)
-                if budget <= 0:
+                pruned_jobs += 1
+                if budget <= 0 or pruned_jobs == _JOBS_PER_PRUNING:
                     return True
         return False
 

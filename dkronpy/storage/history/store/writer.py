@@ -7,7 +7,7 @@ a takeover. Most records are new and need no read, because a guard fails if the 
 from __future__ import annotations
 
 import uuid
-from collections import Counter
+from collections import Counter, OrderedDict
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -53,7 +53,7 @@ class StoreHistoryWriter:
         self._outputs: dict[ExecutionKey, OutputSegments] = {}
         self._draft = CommitDraft(keys)
         self._scan_position: str | None = ""
-        self.summaries: dict[str, RetentionSummary | None] = {}
+        self.summaries: OrderedDict[str, RetentionSummary | None] = OrderedDict()
         """Each job's summary for pruning. None means that the job's records must be read again."""
         self.superseded = True
         """Whether the caches may be wrong: before `take_over`, after another server's, or after an unknown outcome."""

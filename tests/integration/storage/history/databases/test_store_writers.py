@@ -174,6 +174,15 @@ async def test_recovers_from_a_failure_of_any_commit(at: int, fault: Fault) -> N
         assert len(indexed) == 2 * len(found)
 
 
+async def test_jobs_that_keep_running_do_not_keep_others_from_being_pruned() -> None:
+    async with opened(MemoryStore()) as history:
+        await history.write([ran(job, T0 + n) for job in "abcz" for n in range(2)], [])
+        for n in range(2, 6):
+            await history.write([ran(job, T0 + n) for job in "abc"], [])
+            await history.prune(RetentionPolicy(1), now=T0, batch=2)
+        assert await history.count(ExecutionQuery(job="z")) == 1
+
+
 async def test_etcd_is_killed_under_load(tmp_path: Path) -> None:
     with Etcd(tmp_path) as etcd:
         stores = [EtcdStore(StoreAccess([etcd.address], timeout=5.0)) for _ in range(2)]
