@@ -341,7 +341,7 @@ class History(ABC):
         group in the future."""
 
     async def delete_many(self, jobs: Mapping[str, TimeNs]) -> None:
-        """Do `delete` for each of a few hundred jobs, up to its time. Writes that haven't returned yet may be missed.
+        """Like `delete`, for up to a few hundred jobs, each with its own `until`. It may miss writes in progress.
         Backends combine the requests, because one-time jobs must be deleted as fast as their runs are written."""
         await run_for_each(jobs, lambda job: self.delete(job, until=jobs[job]), MAX_BACKGROUND_REQUESTS)
 

@@ -167,11 +167,11 @@ _EXECUTIONS_PER_TRANSACTION = 200
 _EXECUTIONS_PER_MOVE = 25
 """Moving an execution also copies its output."""
 _MAX_JOINT_DELETIONS = 2500
-"""Jobs that have this many executions in all are deleted one by one, because each of them fills transactions."""
+"""If the jobs have this many executions in total, they are deleted separately instead of reading all their keys."""
 
 
 async def _find_records(jobs: Sequence[str], tables: Tables) -> tuple[list[ExecutionKey], list[str]]:
-    """Return the executions of these jobs, and those of the jobs that have statistics."""
+    """Return the keys of these jobs' executions, and the names of the jobs that have statistics."""
     keys = await tables.keys_of_jobs(jobs, _MAX_JOINT_DELETIONS)
     return keys, [record.job for record in await tables.get_statistics(jobs)]
 

@@ -74,7 +74,7 @@ class Pruner:
         self._due[job] = None
 
     def mark_emptied(self, job: str, deleted: int) -> None:
-        """Forget a job whose executions are all deleted. That needs no check if the pruner has only counted them."""
+        """Forget a job if all its new executions were deleted and no expiry is planned. Otherwise check it again."""
         if self._unchecked.get(job) == deleted and job not in self._expires_at:
             del self._unchecked[job]
         else:

@@ -334,7 +334,7 @@ class JobRecordWriter(Writer):
         return [self._keys.edit.decode(entry.value) for entry in entries]
 
     async def list_edits_of_each(self, names: Sequence[str]) -> list[list[Edit]]:
-        """Do `list_edits` for a few hundred jobs in few requests."""
+        """Like `list_edits`, but read up to a few hundred jobs in a batch."""
         listings = await self._store.list_each([self._keys.edit.prefix(name) for name in names])
         return [[self._keys.edit.decode(entry.value) for entry in entries] for entries in listings]
 

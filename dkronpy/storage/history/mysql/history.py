@@ -20,7 +20,7 @@ from dkronpy.storage.history.mysql import schema
 from dkronpy.storage.history.options import HistoryOptions, PasswordSource, use_url_password
 from dkronpy.storage.history.server import HistoryUnavailableError, ServerHistory
 from dkronpy.storage.history.sql.statements import PARAMETER_PATTERN, Columns, Parameters, RowByRowConnection, Rows
-from dkronpy.storage.history.sql.tables import SqlTables
+from dkronpy.storage.history.sql.tables import SqlTables, same_key
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +67,7 @@ class MysqlConnection(RowByRowConnection):
 
     async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
         # The driver only combines insertions. It would send a deletion for each row, and wait for its answer.
-        same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in columns)
+        same = same_key(table, columns=columns)
         for start in range(0, len(rows), _ROWS_PER_DELETION):
             source, parameters = self.inline_table(columns, rows[start : start + _ROWS_PER_DELETION])
             await self.fetch(f"DELETE {table} FROM {source} {self.join} {table} ON {same}", **parameters)

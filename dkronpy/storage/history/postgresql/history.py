@@ -23,6 +23,7 @@ from dkronpy.storage.history.server import HistoryUnavailableError, ServerHistor
 from dkronpy.storage.history.sql import tables
 from dkronpy.storage.history.sql.indexed_tables import IndexedTables
 from dkronpy.storage.history.sql.statements import PARAMETER_PATTERN, Columns, Parameters, Rows, SqlConnection
+from dkronpy.storage.history.sql.tables import same_key
 from dkronpy.storage.history.tables import ExecutionsByKey
 
 # ---- The history's SQL in PostgreSQL's dialect.
@@ -64,7 +65,7 @@ class PostgresConnection(SqlConnection):
 
     async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
         source, parameters = self.inline_table(columns, rows)
-        same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in columns)
+        same = same_key(table, columns=columns)
         await self.fetch(f"DELETE FROM {table} USING {source} WHERE {same}", **parameters)
 
 

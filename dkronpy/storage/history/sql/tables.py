@@ -44,9 +44,9 @@ _encode_statistics: Final = msgspec.msgpack.Encoder().encode
 _decode_statistics: Final = msgspec.msgpack.Decoder(JobStatistics).decode
 
 
-def same_key(table: str, other: str = "wanted") -> str:
-    """Return the condition that two tables have the same key."""
-    return " AND ".join(f"{table}.{column} = {other}.{column}" for column in KEY_COLUMNS)
+def same_key(table: str, other: str = "wanted", columns: Iterable[str] = KEY_COLUMNS) -> str:
+    """Return the condition that two tables have the same key, which consists of `columns`."""
+    return " AND ".join(f"{table}.{column} = {other}.{column}" for column in columns)
 
 
 _LAST_START_SQL: Final = f"(SELECT max(last.start) FROM output AS last WHERE {same_key('last')})"
@@ -72,7 +72,7 @@ class SqlTables(Tables):
         """Select `columns` from the rows of `table` whose key matches one of `rows`. `row_columns` describes `rows`.
         Its columns that are not part of the key are only there for use in `where`."""
         source, parameters = self._sql.inline_table(row_columns, list(rows))
-        same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in row_columns if column in KEY_COLUMNS)
+        same = same_key(table, columns=[column for column in row_columns if column in KEY_COLUMNS])
         statement = f"SELECT {columns} FROM {source} {self._sql.join} {table} ON {same}{where}"
         return await self._sql.fetch(statement, **parameters)
 

@@ -155,7 +155,7 @@ class StoreHistoryWriter:
         return JobRecords(await self.records_after(job, ""), self.merge_limit(job))
 
     async def load_each(self, jobs: Sequence[str]) -> dict[str, JobRecords]:
-        """Do `load` for many jobs in few requests."""
+        """Like `load`, but read many jobs in a batch."""
         listings = await self._store.list_each([self._keys.job_prefix(job) for job in jobs])
         return {
             job: JobRecords([decode_record(entry.value) for entry in entries], self.merge_limit(job))

@@ -84,10 +84,8 @@ class ZooKeeperReplica:
 
     async def load_revisions(self, keys: Sequence[str]) -> None:
         """Read the revisions of keys that the index does not know."""
-        index = await self.get_index()
-        for key, data in zip(keys, await self._session.read(list(map(tree.key_path, keys))), strict=True):
-            if data is not None:
-                index.record_revision(key, tree.decode_node(data)[0])
+        await self.get_index()
+        await self._read_entries(keys)
         await self.update()  # some revisions may be newer than the index
 
     def advance(self, first: int, data: bytes) -> None:
@@ -136,10 +134,7 @@ class ZooKeeperReplica:
                 missing = [key for key in keys if key not in entries]
                 if not missing:
                     return Page(tuple(entries[key] for key in keys), index.position, more)
-                for key, data in zip(missing, await self._session.read(list(map(tree.key_path, missing))), strict=True):
-                    if data is not None:
-                        entries[key] = _to_entry(key, data)
-                        index.record_revision(key, entries[key].revision)
+                entries |= await self._read_entries(missing)
                 await self.update()  # now the index is as new as what was read
                 if self._index is not index:
                     raise StoreUnavailableError("too much has changed in ZooKeeper while keys were listed")
