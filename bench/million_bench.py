@@ -2,6 +2,7 @@
 
     python bench/million_bench.py [--jobs 1000000] [--spread] [--get /v1/overview /metrics]
     python bench/million_bench.py [--jobs 1000000] [--spread] [--finished 300000] --cluster
+    python bench/million_bench.py [--jobs 1000000] --standby
 
 The jobs are written straight into the store, and their statistics into the history. Each has its own URL, and is due
 once a day at one of 720 minutes that are hours away. With `--spread`, each also has its own delay, so that no two
@@ -13,6 +14,9 @@ a follower does that has won an election.
 
 With `--cluster`, two more servers join the first, so that the jobs move to the embedded etcd. The program then takes a
 backup, and kills the leader and its etcd. A million jobs need about 16 GB of memory for this.
+
+With `--standby`, a second server copies the jobs as a standby. The first then gets 100 one-time jobs a second, and the
+standby is promoted before the last of them are due.
 """
 
 from __future__ import annotations
@@ -28,7 +32,8 @@ import tempfile
 import time
 from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from datetime import datetime
 from itertools import pairwise
 from pathlib import Path
 
@@ -38,6 +43,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import Agent, cpu_seconds, free_port, spawn, wait_healthy
 from bench.cluster import limit_time, prepared
+from bench.one_time_bench import create, print_totals
 from bench.usage import processes, proportional_mb
 from dkronpy.cluster.metrics.job_metrics import add_to_digest
 from dkronpy.cluster.replication.movable_store import write_all
@@ -209,6 +215,45 @@ def measure_cluster(options: argparse.Namespace, url: str, calls: list[Call]) ->
             os.kill(etcd, signal.SIGKILL)
             later = time.time() + 0.5  # The leader's runner may still make a call.
             until(lambda: calls[-1].at > later, 300, "a run starts")
+    print_repeated(calls)
+
+
+def wait_for_copy(standby: Agent) -> None:
+    """Wait until the standby has a copy from after this call, and has caught up on the changes since."""
+    begun = time.time()
+    while True:
+        copied_at = standby.call("GET", "/v1/standby")["copied_at"]
+        if copied_at and datetime.fromisoformat(copied_at).timestamp() > max(begun, time.time() - 2):
+            return
+        time.sleep(0.5)
+
+
+def measure_standby(data: Path, calls: list[Call]) -> None:
+    ports = free_port(), free_port()
+    one_time_calls: list[Call] = []
+    with ExitStack() as cleanup, receiving(one_time_calls.append) as one_time_url:
+        active = spawn(data, ports[0], (f"--standby-of=http://127.0.0.1:{ports[1]}",))
+        cleanup.callback(active.kill)
+        until(lambda: calls, 300, "a run starts")
+        with phase("first copy", calls):
+            standby = spawn(data.with_name("standby"), ports[1], (f"--standby-of=http://127.0.0.1:{ports[0]}",))
+            cleanup.callback(standby.kill)
+            wait_healthy(standby)
+            wait_for_copy(standby)
+        settle(standby)
+        watch(active, "the active server", 10)
+        with phase("one-time jobs", calls):
+            created = asyncio.run(create(f"127.0.0.1:{active.port}", one_time_url, rate=100, seconds=20))
+        with phase("planned switch", calls):
+            standby.call("POST", "/v1/standby/promote")
+        with phase("copy in the other direction", calls):
+            wait_for_copy(active)
+        asyncio.run(print_totals(created, one_time_calls))
+        print("warnings of the new standby:", active.call("GET", "/v1/standby")["missing"])
+    print_repeated(calls)
+
+
+def print_repeated(calls: list[Call]) -> None:
     print(f"{len(calls)} calls, {len(calls) - len({call.header('webhook-id') for call in calls})} of them twice")
 
 
@@ -218,6 +263,7 @@ def main() -> None:
     parser.add_argument("--spread", action="store_true")
     parser.add_argument("--finished", type=int, default=0)
     parser.add_argument("--cluster", action="store_true")
+    parser.add_argument("--standby", action="store_true")
     parser.add_argument("--get", nargs="+", default=[], metavar="PATH", help="also measure these requests")
     parser.add_argument("--limit", type=int, default=1800, help="seconds after which the program gives up")
     options = parser.parse_args()
@@ -230,6 +276,9 @@ def main() -> None:
         data = Path(folder) / "data"
         data.mkdir()
         asyncio.run(fill(data, options, url))
+        if options.standby:
+            measure_standby(data, calls)
+            return
         server = spawn(data, free_port())
         try:
             measure(server, calls, options.get)

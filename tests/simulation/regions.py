@@ -48,8 +48,9 @@ from dkronpy.features.standby.copier import RecordCopier
 from dkronpy.features.standby.holder import StandbyHolder
 from dkronpy.features.standby.model import Promotion, SyncRequest, SyncResponse
 from dkronpy.features.standby.replicator import StandbyReplicator
+from dkronpy.features.standby.responder import SyncResponder
 from dkronpy.features.standby.rules import SyncFailure
-from dkronpy.features.standby.store import DeletionMarkerHooks, PairingWriter, build_sync_response, pairing_of
+from dkronpy.features.standby.store import DeletionMarkerHooks, PairingWriter, pairing_of
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
@@ -136,8 +137,11 @@ class Region:
         self.alarms = AlarmWriter(*writing)
         self.views = SavedViewWriter(*writing, self.catalog.hooks)
         self._node = Node(outside)
+        self._responder = SyncResponder(self.mirror)
         self.partner: Region | None = None
         self.reachable = True
+        self.sent: list[str] = []
+        """The keys of the records that the other cluster was sent."""
         self._server: asyncio.Task[None] | None = None
 
     async def exchange(self, inquiry: SyncRequest) -> SyncResponse | SyncFailure:
@@ -145,7 +149,8 @@ class Region:
         if self._server is None or not self.reachable or pairing_of(self.mirror) is None:
             return SyncFailure("no answer", is_peer_down=True)
         await self.pairings.step_down_if_needed(inquiry.stance)
-        answer = build_sync_response(self.mirror, pairing_of(self.mirror).value, inquiry, time.time_ns())
+        answer = self._responder.respond(pairing_of(self.mirror).value, inquiry, time.time_ns())
+        self.sent += answer.records
         return msgspec.convert(msgspec.json.decode(msgspec.json.encode(answer)), SyncResponse)
 
     async def promote(self) -> None:

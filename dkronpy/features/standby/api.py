@@ -19,11 +19,13 @@ from dkronpy.api.base.responses import HttpError, invalid, respond, retry_later
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.values.units import format_duration
+from dkronpy.core.values.units import MINUTE, format_duration
 from dkronpy.features.standby.model import Pairing, Promotion, SyncRequest
-from dkronpy.features.standby.store import PairingWriter, build_sync_response, pairing_of
+from dkronpy.features.standby.responder import SyncResponder
+from dkronpy.features.standby.store import PairingWriter, pairing_of
 
 TAKEOVER_TIMEOUT_SECONDS: Final = 25.0
+_MAX_ROLE_CHANGE_NS: Final = 2 * MINUTE
 _SyncBody = Annotated[bytes, InBody({"type": "object"}, read_body, required=True)]
 _SyncResponse = Annotated[Response, MediaTypes({"application/json": {"type": "object"}})]
 
@@ -51,6 +53,7 @@ class StandbySchema(msgspec.Struct, frozen=True):
 @dataclass(eq=False, repr=False)
 class StandbyRoutes(ContextResource, tag="cluster"):
     _pairings: PairingWriter
+    _responder: SyncResponder
 
     @property
     def _own_pairing(self) -> Pairing:
@@ -106,14 +109,20 @@ class StandbyRoutes(ContextResource, tag="cluster"):
             sync_request = msgspec.json.decode(body, type=SyncRequest)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise invalid("", f"only the leader of another cluster sends this request: {error}") from None
-        if self._mirror.fault is not None or self._cluster.leader() is None:
+        if self._mirror.fault is not None or (self._cluster.leader() is None and not self._has_just_stopped()):
             raise retry_later(self._mirror.fault or "no server leads")
         if pairing_of(self._mirror) is None and self._settings().standby_of:
             raise retry_later("its leader has yet to find out whether it stands by")
         # If the other cluster has taken over, this one has to stand by before it responds.
         await self._pairings.step_down_if_needed(sync_request.stance)
         await self._pairings.note_standby_release(sync_request)
-        return respond(request, build_sync_response(self._mirror, self._own_pairing, sync_request, self._now()))
+        return respond(request, self._responder.respond(self._own_pairing, sync_request, self._now()))
+
+    def _has_just_stopped(self) -> bool:
+        """Return whether the leader may still be loading the jobs for its role as a standby. The other cluster needs
+        the last changes meanwhile, or it would take over without them and repeat runs."""
+        pairing = self._own_pairing
+        return pairing.has_stopped and self._now() - pairing.since < _MAX_ROLE_CHANGE_NS
 
     async def _wait_until_settled(self) -> None:
         """Wait for the leader. If it takes too long, the response says that the takeover is still going on."""

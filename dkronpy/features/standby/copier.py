@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from itertools import groupby, islice
 from typing import Any, Final
 
 import msgspec
@@ -25,7 +24,7 @@ from dkronpy.features.standby import model
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
 from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, SyncRequest, SyncResponse, with_counters
 from dkronpy.features.standby.renames import RenameRepeater, refers_to_jobs
-from dkronpy.features.standby.rules import CopyResult
+from dkronpy.features.standby.rules import CopyResult, unseen_jobs
 from dkronpy.features.standby.store import relative_key, replicated_kinds, replicated_records
 from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.storage.catalog.keys import encode
@@ -37,6 +36,7 @@ from dkronpy.storage.catalog.writers.secrets import JobSecretWriter, SecretCiphe
 from dkronpy.storage.catalog.writing import Writer, guard_unchanged
 from dkronpy.storage.store.contract import CommitTooLargeError, Delete, Guard, Operation, Put, Store
 from dkronpy.util.plain_text import join_names
+from dkronpy.util.time_slices import cooperatively
 
 MAX_CONCURRENT_WRITES: Final = 32
 RECORDS_PER_PAGE: Final = 10_000
@@ -87,33 +87,38 @@ class RecordCopier(Writer):
         }
         self.revision = 0
         """The revision of the other cluster's store up to which changes were received. 0 requests a full copy."""
-        self._needs_keys = False
+        self.was_interrupted = False
+        """Whether a sync has failed since the last response."""
         self._peer_keys: set[str] = set()
         self._to_copy: dict[str, str | None] = {}
         """The JSON of the records that may differ here, by key. None means that the other cluster lacks the record."""
 
     def next_request(self, status: model.PairingStatus) -> SyncRequest:
-        return SyncRequest(status, self.revision, RECORDS_PER_PAGE, self._needs_keys, repeats_renames=True)
+        after, resume_after = (0, self.revision) if self.was_interrupted else (self.revision, 0)
+        return SyncRequest(status, after, RECORDS_PER_PAGE, resume_after, repeats_renames=True)
 
     async def copy(self, response: SyncResponse, pairing: Versioned[Pairing]) -> CopyResult | None:
         """Write the records that differ. Return None if the copy needs another response. Raises StoreError."""
-        if not self._queue_changes(response):
+        if not await self._queue_changes(response):
             return None
         # Each write requires the pairing record to be unchanged, so that nothing is overwritten after a takeover.
         fence = guard_unchanged(self._keys.of(PAIRING)(), pairing)
-        busy = await self._renames.repeat(self._to_copy, fence, pairing.value.unseen)
+        unseen = unseen_jobs(pairing.value, response.stance)
+        busy = await self._renames.repeat(self._to_copy, fence, unseen)
         if self._mirror.renames_in(RenameStage.REQUESTED, RenameStage.RECORDS):
             return None
-        edited_here = {find_new_name(self._mirror, name) or name for name in pairing.value.unseen}
+        edited_here = {find_new_name(self._mirror, name) or name for name in unseen}
         self._queue_renamed_jobs()
         keys_by_problem: dict[str, list[str]] = {}
-        for batch in _batches(self._to_copy):
+        for batch in await _batches(self._to_copy):
             problems = await asyncio.gather(*(self._write(key, fence, edited_here, busy) for key in batch))
             if _WRITE_CONFLICT in problems:
                 return None
             for key, problem in zip(batch, problems, strict=True):
                 if problem:
                     keys_by_problem.setdefault(problem, []).append(key)
+        for keys in keys_by_problem.values():
+            keys.sort()
         unseen = tuple(key.partition("/")[2] for key in keys_by_problem.get(_UNSEEN_MESSAGE, ()))
         postponed = await self._delete_jobs(keep={*unseen, *busy})
         self._to_copy = {key: self._to_copy[key] for keys in keys_by_problem.values() for key in keys}
@@ -138,29 +143,27 @@ class RecordCopier(Writer):
             if (key := relative_key(self._keys, self._keys.job, name)) not in self._peer_keys:
                 self._to_copy[key] = None
 
-    def _queue_changes(self, response: SyncResponse) -> bool:
+    async def _queue_changes(self, response: SyncResponse) -> bool:
         """Queue the changed records, and return whether all changes are known now."""
         self._is_peer_old = response.is_from_old_release
         if response.whole:
             self._peer_keys.clear()
-            local_keys = (relative_key(self._keys, kind, id) for kind, id, _ in replicated_records(self._mirror))
-            self._to_copy = dict.fromkeys(local_keys)
+            local_records = cooperatively(replicated_records(self._mirror))
+            self._to_copy = {relative_key(self._keys, kind, id): None async for kind, id, _ in local_records}
         self._peer_keys.update(response.records)
         self._to_copy.update(response.records)
+        gone = self._peer_keys.intersection(response.deleted)
+        self._peer_keys -= gone
+        self._to_copy.update(dict.fromkeys(gone))
         self.revision = response.revision
+        self.was_interrupted = False
         if response.more:
             return False
-        if response.keys is not None:
-            gone = self._peer_keys.difference(response.keys)
-            self._peer_keys -= gone
-            self._to_copy.update(dict.fromkeys(gone))
-        # Responses don't list deletions, but the total reveals them. The next request then asks for all keys, and if
-        # the total still differs, for a full copy.
-        complete = len(self._peer_keys) == response.total
-        if not complete and self._needs_keys:
+        # A server only lists the deletions since it was first asked, and release 0.3.0 lists none.
+        is_complete = len(self._peer_keys) == response.total
+        if not is_complete:
             self.revision = 0
-        self._needs_keys = not (complete or self._needs_keys)
-        return complete
+        return is_complete
 
     async def _write(self, key: str, fence: Guard, unseen: Collection[str], busy: Collection[str]) -> str:
         """Bring one record up to date. Return "", or else the message template that says why that failed."""
@@ -272,16 +275,23 @@ class RecordCopier(Writer):
         deleted = (key for key, text in self._to_copy.items() if text is None)
         gone = {key.removeprefix(prefix) for key in deleted if key.startswith(prefix)}.difference(keep)
         while leaves := [name for name in gone if name in self._mirror.jobs and name not in self._mirror.dependents]:
-            for name in leaves:
+            created = {name: self._mirror.jobs[name].value.created for name in leaves}
+            await self._jobs.delete_independent(created, by=STANDBY_AUTHOR)
+            for name in self._mirror.jobs.keys() & leaves:
                 await self._jobs.delete(name, by=STANDBY_AUTHOR, take=True)
         return [prefix + name for name in gone if name in self._mirror.jobs]
 
 
-def _batches(keys: Iterable[str]) -> Iterator[list[str]]:
-    """Yield the keys in batches that can be written at the same time. All jobs come before their states."""
-    for _, of_kind in groupby(sorted(keys), lambda key: key.partition("/")[0]):
-        while batch := list(islice(of_kind, MAX_CONCURRENT_WRITES)):
-            yield batch
+async def _batches(keys: Iterable[str]) -> Iterator[list[str]]:
+    """Split the keys into batches that can be written at the same time. All jobs come before their states."""
+    by_kind: dict[str, list[str]] = {}
+    async for key in cooperatively(keys):
+        by_kind.setdefault(key.partition("/")[0], []).append(key)
+    return (
+        of_kind[start : start + MAX_CONCURRENT_WRITES]
+        for _, of_kind in sorted(by_kind.items())
+        for start in range(0, len(of_kind), MAX_CONCURRENT_WRITES)
+    )
 
 
 def _has_changed(old: Job, new: Job) -> bool:

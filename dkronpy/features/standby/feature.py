@@ -15,6 +15,7 @@ from dkronpy.features.standby.holder import StandbyHolder
 from dkronpy.features.standby.hooks import StandbyHooks
 from dkronpy.features.standby.kinds import STANDBY_RECORD_KINDS
 from dkronpy.features.standby.replicator import StandbyReplicator
+from dkronpy.features.standby.responder import SyncResponder
 from dkronpy.features.standby.store import DeletionMarkerHooks, PairingWriter
 
 
@@ -41,7 +42,7 @@ class StandbyFeature(Feature):
         self.tasks = [self._replicator.run]
 
     def routes(self, context: ApiContext) -> Iterable[Resource]:
-        yield StandbyRoutes(context, self.pairings)
+        yield StandbyRoutes(context, self.pairings, SyncResponder(self._host.mirror))
 
     async def close(self) -> None:
         await self._replicator.close()

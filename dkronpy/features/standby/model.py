@@ -69,6 +69,11 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Whether the leader must not start scheduled runs."""
         return self.standby or self.pending
 
+    @property
+    def has_stopped(self) -> bool:
+        """Whether this cluster stands by, and its leader has stopped scheduling."""
+        return self.standby and not self.pending
+
     def position(self, cursor: Cursor | None) -> tuple[TimeNs, str]:
         """Return the (time, job) up to which either cluster has handled all scheduled runs, given the local cursor."""
         newest = self.newest_cursor(cursor)
@@ -111,8 +116,9 @@ class SyncRequest(msgspec.Struct, frozen=True, gc=False):
     after: int | None = None
     most: int = 0
     """The approximate page size in records, or 0 for no limit."""
-    keys: bool = False
-    """Whether the response should list the keys of all records, so that deletions can be found."""
+    resume_after: int = 0
+    """How far the sender got before a sync failed. It asks for all records then, because the other store may have been
+    restored. A server that can rule that out continues after this revision instead."""
     repeats_renames: bool = False
     """Release 0.3.0 does not: it takes a renamed job for a deleted one and a new one."""
 
@@ -139,11 +145,11 @@ class SyncResponse(msgspec.Struct, frozen=True, gc=False):
     whole: bool = False
     """Whether this is the first page of a full copy."""
     total: int = 0
-    """The number of all replicated records. The receiver detects deletions by it."""
+    """The number of all replicated records. The receiver detects unlisted deletions by it."""
     more: bool = False
     """Whether records after `revision` are left for the next response."""
-    keys: list[str] | None = None
-    """The keys of all records, if the request has asked for them."""
+    deleted: tuple[str, ...] = ()
+    """The keys of the deleted records, as far as the sender knows them."""
     notified: TimeNs | None = None
     """The id of the last notification batch that the job states reflect."""
     leftovers: dict[str, StandbyResults] = {}

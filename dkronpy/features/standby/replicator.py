@@ -25,6 +25,7 @@ from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.periodic import aligned_delay
+from dkronpy.util.time_slices import TimeSlicer
 
 log = logging.getLogger(__name__)
 
@@ -33,6 +34,8 @@ SYNC_INTERVAL_SECONDS: Final = 1.0
 CATCH_UP_INTERVAL_SECONDS: Final = 0.1
 """This interval applies while a user's request to take over is pending, or while a copy is incomplete."""
 PLACEMENT_CHECK_INTERVAL_SECONDS: Final = 5.0
+_PLACEMENT_CHECKS_PER_SECOND: Final = 5000
+"""The interval grows with the number of jobs, because no sync is made while they are checked."""
 
 
 @dataclass(eq=False, repr=False)
@@ -109,7 +112,7 @@ class StandbyReplicator:
         is_peer_down = isinstance(response, rules.SyncFailure) and response.is_peer_down
         self._downtime.record_attempt(time.monotonic_ns(), is_peer_down=is_peer_down)
         if isinstance(response, rules.SyncFailure):
-            self._copier.revision = 0
+            self._copier.was_interrupted = True
             new = rules.apply_failure(pairing, response, self._downtime.duration, self._settings.standby_after, now())
         elif must_step_down(pairing, response.stance):
             await self._pairings.step_down_if_needed(response.stance)
@@ -121,7 +124,7 @@ class StandbyReplicator:
         elif (copied := await self._copier.copy(response, stored)) is None:
             return False
         else:
-            missing = (*copied.missing, *self._check_placement())
+            missing = (*copied.missing, *await self._check_placement())
             new = rules.apply_response(pairing, response, copied._replace(missing=missing), now())
         if not await self._pairings.replace(stored, new):
             return False
@@ -137,10 +140,11 @@ class StandbyReplicator:
             if stored is not None and stored.value.since == cancellation.since and not stored.value.cancelled:
                 await self._catalog.backfills.cancel(cancellation.job, by=cancellation.by)
 
-    def _check_placement(self) -> list[str]:
+    async def _check_placement(self) -> list[str]:
         """Return warnings about jobs that no node here could run. They are cached, because all jobs are checked."""
         if time.monotonic() >= self._next_placement_check:
-            self._next_placement_check = time.monotonic() + PLACEMENT_CHECK_INTERVAL_SECONDS
-            jobs = [job.value for job in self._mirror.jobs.values()]
-            self._placement_warnings = rules.find_placement_problems(jobs, self._nodes())
+            jobs = [*self._mirror.definitions.values()]
+            interval = max(PLACEMENT_CHECK_INTERVAL_SECONDS, len(jobs) / _PLACEMENT_CHECKS_PER_SECOND)
+            self._next_placement_check = time.monotonic() + interval
+            self._placement_warnings = await TimeSlicer().run(rules.find_placement_problems(jobs, self._nodes()))
         return self._placement_warnings

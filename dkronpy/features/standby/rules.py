@@ -16,6 +16,7 @@ from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, PairingStatus, SyncResponse, must_step_down
 from dkronpy.util.plain_text import join_names
+from dkronpy.util.work import IncrementalWork
 
 MAX_COUNTED_GAP_NS: Final = 8 * SECOND
 """A longer gap between two attempts means that this server was frozen or overloaded, so the excess isn't downtime."""
@@ -89,6 +90,12 @@ def should_copy(pairing: Pairing, peer: PairingStatus) -> bool:
     return pairing.standby and (peer.schedules or (pairing.asked is not None and peer.turn > pairing.turn))
 
 
+def unseen_jobs(pairing: Pairing, peer: PairingStatus) -> tuple[str, ...]:
+    """Return the jobs whose last changes in this standby have not reached the peer. In a planned switch there are none,
+    because the peer completes its copy after this cluster has stepped down. It may have deleted those jobs since."""
+    return () if peer.copied >= pairing.since else pairing.unseen
+
+
 def apply_response(pairing: Pairing, response: SyncResponse, copied: CopyResult | None, now: TimeNs) -> Pairing:
     """Return the pairing record after a valid response. `copied` is None if nothing had to be copied."""
     peer = response.stance
@@ -145,11 +152,15 @@ def _take_over(pairing: Pairing, now: TimeNs) -> Pairing:
     )
 
 
-def find_placement_problems(jobs: Collection[Job], nodes: Sequence[Member]) -> list[str]:
+def find_placement_problems(jobs: Collection[Job], nodes: Sequence[Member]) -> IncrementalWork[list[str]]:
     """Return a warning if some jobs could not run on any of this cluster's nodes."""
     candidates = CandidateNodes(nodes)
-    running = (job for job in jobs if not (job.disabled or job.shadow or job.is_external))
-    unplaceable = sorted(job.name for job in running if not _has_node(candidates, job))
+    unplaceable: list[str] = []
+    for job in jobs:
+        if not (job.disabled or job.shadow or job.is_external or _has_node(candidates, job)):
+            unplaceable.append(job.name)
+        yield
+    unplaceable.sort()
     return [f"no node here has the tags and the executor of {join_names(unplaceable)}"] if unplaceable else []
 
 

@@ -1,5 +1,4 @@
-"""Stores a cluster's role in a pair of an active and a standby cluster, and builds the sync responses from which the
-standby copies the active cluster's records."""
+"""Stores a cluster's role in a pair of an active and a standby cluster, and says which records are replicated."""
 
 from __future__ import annotations
 
@@ -11,13 +10,10 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
-from dkronpy.core.model.job_state import JobState, StandbyResults
-from dkronpy.core.planner.backfills import backfill_progress, is_backfill_in_flight
 from dkronpy.core.values.units import DAY, HOUR, TimeNs
 from dkronpy.features.standby import model
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
-from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, PairingStatus, SyncRequest, SyncResponse
-from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, PairingStatus, SyncRequest
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import AnyKind, OnStandby
 from dkronpy.storage.catalog.mirror import Mirror
@@ -119,83 +115,24 @@ def replicated_kinds(keys: Keys) -> dict[str, AnyKind]:
 
 
 def replicated_records(mirror: Mirror) -> Iterator[tuple[AnyKind, Any, Versioned[Any]]]:
-    """Yield each replicated record with its kind and id. Requests to run a job immediately are not replicated."""
+    """Yield each replicated record with its kind and id. The mirror may change between two records."""
     for kind in replicated_kinds(mirror.keys).values():
-        for id, record in mirror.table(kind).items():
-            if kind is not mirror.keys.trigger or record.value.is_planned:
+        for id, record in dict(mirror.table(kind)).items():
+            if is_replicated(mirror.keys, kind, record):
                 yield kind, id, record
+
+
+def is_replicated(keys: Keys, kind: AnyKind, record: Versioned[Any]) -> bool:
+    """Return whether a record of a replicated kind is replicated. A request to run a job immediately is not."""
+    return kind is not keys.trigger or record.value.is_planned
+
+
+def count_replicated(mirror: Mirror) -> int:
+    keys = mirror.keys
+    left_out = sum(not is_replicated(keys, keys.trigger, record) for record in mirror.triggers.values())
+    return sum(len(mirror.table(kind)) for kind in replicated_kinds(keys).values()) - left_out
 
 
 def relative_key(keys: Keys, kind: AnyKind, id: Any) -> str:
     """Return a record's key without the cluster's key prefix, which may differ between the clusters."""
     return kind.key(id).removeprefix(keys.root)
-
-
-# ---- Sync responses.
-
-
-def build_sync_response(mirror: Mirror, pairing: Pairing, request: SyncRequest, now: TimeNs) -> SyncResponse:
-    keys = mirror.keys
-    after = request.after
-    if after is not None and after > mirror.revision:  # this server lags, or the store was restored
-        after = 0
-    total = 0
-    changed = list[tuple[AnyKind, Any, Versioned[Any]]]()
-    if after is not None:
-        for entry in replicated_records(mirror):
-            total += 1
-            if entry[2].revision > after:
-                changed.append(entry)
-    more = 0 < request.most < len(changed)
-    # A page ends with a whole revision, because the next request continues after that revision.
-    until = sorted(record.revision for *_, record in changed)[request.most - 1] if more else mirror.revision
-    records = {
-        relative_key(keys, kind, id): _encode_for_peer(keys, kind, record.value)
-        for kind, id, record in changed
-        if not more or record.revision <= until
-    }
-    cursor = None if mirror.cursor is None else mirror.cursor.value
-    stopped = pairing.standby and not pairing.pending
-    own_states = pairing.standby == pairing.pending  # the cluster is active, or its leader has yet to stop
-    return SyncResponse(
-        PairingStatus.of(pairing),
-        stopped=stopped,
-        decided=pairing.position(cursor),
-        catch_up=pairing.find_catch_up(cursor),
-        now=now,
-        revision=until,
-        records=records,
-        whole=after == 0,
-        total=total,
-        more=more,
-        keys=[relative_key(keys, kind, id) for kind, id, _ in replicated_records(mirror)] if request.keys else None,
-        notified=cursor.notified if own_states and cursor is not None else pairing.notified,
-        leftovers=_leftovers(mirror) if stopped else {},
-        backfilling=_backfilling_jobs(mirror) if stopped else (),
-        cancellations=tuple(_cancellations(mirror)) if stopped else (),
-    )
-
-
-def _encode_for_peer(keys: Keys, kind: AnyKind, value: Any) -> str:
-    if kind is keys.job:
-        value = value.storable
-    elif kind is keys.state:
-        value = model.with_replicated_fields(JobState(), value)
-    elif kind is keys.zone:
-        value = value.pinned
-    return encode(value).decode()
-
-
-def _leftovers(mirror: Mirror) -> dict[str, StandbyResults]:
-    return {name: state.leftovers for name, state in mirror.notable_states.items() if state.leftovers is not None}
-
-
-def _backfilling_jobs(mirror: Mirror) -> tuple[str, ...]:
-    return tuple(sorted({execution.job for execution in mirror.in_flight() if is_backfill_in_flight(execution)}))
-
-
-def _cancellations(mirror: Mirror) -> Iterator[model.BackfillCancellation]:
-    for job, stored in mirror.backfills.items():
-        backfill = stored.value
-        if backfill.cancelled and not backfill_progress(backfill, state_of(mirror, job)).ended:
-            yield model.BackfillCancellation(job, backfill.since, backfill.cancelled_by)

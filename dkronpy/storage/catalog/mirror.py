@@ -53,6 +53,8 @@ class Mirror(MirrorTables):
         is as old as `last_change`."""
         self.reload_count = 0
         """The number of full reloads after an interrupted watch. Each time, listeners may have missed edits of jobs."""
+        self.numbering = 0
+        """This rises whenever revisions may have changed their meaning: with each reload, and with `renumber`."""
         self.rollback: rollback.StoreRollback | None = None
         """What the store lost when it was restored to an older state, until a leader has written it back."""
         self._emptied = False
@@ -115,6 +117,7 @@ class Mirror(MirrorTables):
         records. `revision_of` returns a key's revision in the copy. There is no reload, so listeners miss nothing."""
         self._renumber_records(revision_of)
         self.revision = revision
+        self.numbering += 1
         self._renumbered = True
         self._wake_waiters()
 
@@ -232,6 +235,7 @@ class Mirror(MirrorTables):
                 raise contract.StoreUnavailableError(EMPTY_STORE_MESSAGE)
             self._detect_rollback(entries)
             self.reload_count += 1
+            self.numbering += 1
         mirrored = (self.keys.kinds[name].key(id) for name, table in self._tables.items() for id in table)
         self._apply([*(StoreEvent(key, None, revision) for key in mirrored if key not in entries), *changed])
 

@@ -251,6 +251,35 @@ def test_each_kind_of_record_is_copied_or_known_to_stay() -> None:
     assert keys.kinds.keys() - replicated_kinds(keys) == {*f"{of_runs} {of_nodes} {of_people}".split()}
 
 
+@on_virtual_clocks
+async def test_a_one_time_job_from_just_before_a_switch_is_no_unseen_change() -> None:
+    async with pair(outside := Outside()) as (east, west):
+        await reach(0, 10)
+        await asyncio.sleep(0.5)
+        await add(east, "once", "20 * * * * *", ephemeral=True)
+        west.reachable = False  # With many jobs, the first copy in the other direction takes as long.
+        await west.promote()
+        await reach(0, 30)
+        west.reachable = True
+        await reach(0, 40)
+        assert [job for job, _ in outside.starts] == ["once"]
+        assert ([*east.mirror.jobs], pairing_of(east.mirror).value.missing) == ([], ())
+
+
+@on_virtual_clocks
+async def test_a_failed_sync_does_not_repeat_the_full_copy() -> None:
+    async with pair(Outside()) as (east, west):
+        await add(east, "old")
+        await asyncio.sleep(5)
+        east.reachable = False
+        await add(east, "new")
+        await asyncio.sleep(5)
+        east.sent.clear()
+        east.reachable = True
+        await asyncio.sleep(5)
+        assert (sorted(east.sent), [*west.mirror.jobs]) == (["jobs/new", "states/new"], ["old", "new"])
+
+
 # ---- Switches that nobody has planned.
 
 

@@ -267,8 +267,7 @@ class JobRecordWriter(Writer):
     async def delete_ephemeral(self, created: Mapping[str, TimeNs]) -> dict[str, writing.JobError]:
         """Delete ephemeral jobs in few commits, and return the errors of those that can't be deleted. `created` has the
         time of each job's creation, so that a later job of the same name stays."""
-        commits = self._plan_joint_deletions(created, await self._guard_dependencies())
-        await run_for_each(commits, lambda commit: self._commit(*commit), MAX_BACKGROUND_REQUESTS)
+        await self.delete_independent(created, by=_EPHEMERAL_AUTHOR)
         refusals: dict[str, writing.JobError] = {}
         for name, time in created.items():
             while name not in refusals and (current := self._find_created(name, time)) is not None:
@@ -280,8 +279,13 @@ class JobRecordWriter(Writer):
                     refusals[name] = error
         return refusals
 
+    async def delete_independent(self, created: Mapping[str, TimeNs], *, by: str) -> None:
+        """Try once to delete, in few commits, those jobs that concern no other records. Use `delete` for the rest."""
+        commits = self._plan_joint_deletions(created, await self._guard_dependencies(), by)
+        await run_for_each(commits, lambda commit: self._commit(*commit), MAX_BACKGROUND_REQUESTS)
+
     def _plan_joint_deletions(
-        self, created: Mapping[str, TimeNs], dependency_guard: Guard
+        self, created: Mapping[str, TimeNs], dependency_guard: Guard, by: str
     ) -> Iterator[tuple[list[Guard], list[Operation]]]:
         """Yield independent commits that delete those jobs which concern no other records."""
         guards = [dependency_guard]
@@ -294,7 +298,7 @@ class JobRecordWriter(Writer):
             if (current := self._find_created(name, time)) is None or current.value.source:
                 continue
             with contextlib.suppress(writing.JobError):  # `delete` reports it.
-                own_guards, own_operations, cascade = self._plan_deletion(current, _EPHEMERAL_AUTHOR)
+                own_guards, own_operations, cascade = self._plan_deletion(current, by)
                 if not cascade.orphans and all(isinstance(each, Delete) for each in cascade.operations):
                     guards += own_guards
                     operations += [*own_operations, *cascade.operations]

@@ -17,7 +17,8 @@ from dkronpy.cluster.config import FileToken, TokenScope
 from dkronpy.features.standby.copier import RecordCopier
 from dkronpy.features.standby.kinds import PAIRING
 from dkronpy.features.standby.model import Pairing, PairingStatus, SyncRequest
-from dkronpy.features.standby.store import build_sync_response, pairing_of
+from dkronpy.features.standby.responder import SyncResponder
+from dkronpy.features.standby.store import pairing_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.store.contract import Delete, Put
@@ -236,7 +237,9 @@ async def test_a_standby_keeps_the_verdict_of_the_cluster_that_knows_the_owners(
     await cluster.admin.delete("/v1/tokens/ben")
     async with api_node(tmp_path / "west", tokens=TOKENS) as west, browser(west) as api:
         await west.pairings.create(standby=True)
-        whole = build_sync_response(east.mirror, Pairing("east"), SyncRequest(PairingStatus.of(Pairing("west")), 0), 0)
+        whole = SyncResponder(east.mirror).respond(
+            Pairing("east"), SyncRequest(PairingStatus.of(Pairing("west")), 0), 0
+        )
         assert pairing_of(west.mirror) is not None
         copier = RecordCopier(west.store, west.mirror, west.catalog.now, SecretCipher(list))
         assert await copier.copy(whole, pairing_of(west.mirror)) is not None

@@ -67,7 +67,7 @@ class Regions:
         return await self.copier.copy(await self.bulletin(), mine)
 
     async def copy(self, *unseen: str) -> CopyResult:
-        copied = await self.try_copy(*unseen) or await self.try_copy(*unseen)  # a deletion takes a second response
+        copied = await self.try_copy(*unseen)
         assert copied is not None
         return copied
 
@@ -157,19 +157,29 @@ async def test_a_large_copy_comes_in_pages_and_a_deletion_does_not_repeat_it(
         sent.append(await regions.bulletin())
         if len(sent) == 1:
             await regions.send("DELETE", "/v1/jobs/a")
-    assert [[*one.records] for one in sent] == [["jobs/a", "jobs/b"], ["jobs/c", "jobs/d"], ["jobs/e", "states/a"], []]
+    assert [[*one.records] for one in sent] == [["jobs/a", "jobs/b"], ["jobs/c", "jobs/d"], ["jobs/e", "states/a"]]
     assert [*regions.west.mirror.jobs] == [*"bcde"]
 
 
-async def test_a_whole_copy_finds_deletions_if_the_other_cluster_sends_no_keys(regions: Regions) -> None:
+async def test_a_whole_copy_finds_deletions_if_the_other_cluster_lists_none(regions: Regions) -> None:
     mine = pairing_of(regions.west.mirror)
     assert mine is not None
     await regions.send("PUT", "/v1/groups/a", {"max": 2})
     await regions.copy()
     await regions.send("DELETE", "/v1/groups/a")
-    for _ in range(3):
-        copied = await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), keys=None), mine)
+    for _ in range(2):
+        copied = await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), deleted=()), mine)
     assert (copied, records(regions.west, "groups")) == (CopyResult(), {})
+
+
+async def test_deleted_jobs_share_a_commit(regions: Regions) -> None:
+    await regions.share(*map(job, "abcd"))
+    for name in "abcd":
+        await regions.send("DELETE", f"/v1/jobs/{name}")
+    before = regions.west.mirror.revision
+    await regions.copy()
+    assert ([*regions.west.mirror.jobs], regions.west.mirror.revision) == ([], before + 1)
+    assert (await regions.west.catalog.jobs.list_edits("a"))[-1].by == STANDBY_AUTHOR
 
 
 async def test_the_copy_has_the_time_zone_whatever_its_own_host_has(regions: Regions) -> None:
@@ -349,6 +359,20 @@ async def test_a_cluster_without_a_leader_is_silent(regions: Regions, monkeypatc
     setback = await regions.partner.exchange(SyncRequest(STANCE))
     assert isinstance(setback, SyncFailure)
     assert setback.is_peer_down
+
+
+async def test_a_cluster_that_has_just_stopped_answers_while_its_leader_loads(
+    regions: Regions, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    east = regions.east
+    monkeypatch.setattr(east.cluster, "leader", lambda: None)
+    await east.pairings.follow(by="ann")
+    assert isinstance(await regions.partner.exchange(SyncRequest(STANCE)), SyncFailure), "its leader has not stopped"
+    pending = pairing_of(east.mirror)
+    await east.pairings.replace(pending, msgspec.structs.replace(pending.value, pending=False))
+    assert (await regions.bulletin()).stopped
+    east.now = east.catalog.now() + 120 * SECOND
+    assert isinstance(await regions.partner.exchange(SyncRequest(STANCE)), SyncFailure)
 
 
 @pytest.mark.parametrize("fate", ["upgraded", "retired"])

@@ -15,6 +15,7 @@ from dkronpy.features.standby import rules
 from dkronpy.features.standby.health import standby_faults
 from dkronpy.features.standby.model import Pairing, PairingStatus, Promotion, SyncResponse, must_step_down, step_down
 from dkronpy.features.standby.rules import CopyResult, PeerDowntime, SyncFailure
+from dkronpy.util.time_slices import TimeSlicer
 
 NOW = 1000 * SECOND
 MINUTE = 60 * SECOND
@@ -155,7 +156,7 @@ def test_a_takeover_is_an_alarm_until_the_other_stands_by_and_people_know() -> N
     assert [*standby_faults(replace(WEST, trouble="x", missing=("y",)))] == ["standby/link", "standby/missing"]
 
 
-def test_jobs_that_would_run_differently_are_named() -> None:
+async def test_jobs_that_would_run_differently_are_named() -> None:
     nodes = [Member("n1", "127.0.0.1", 1, {"role": "web"})]
     jobs = [
         Job("web", tags={"role": "web:1"}, timezone="UTC"),
@@ -163,5 +164,5 @@ def test_jobs_that_would_run_differently_are_named() -> None:
         Job("off", tags={"role": "db"}, disabled=True),
         Job("shadow", tags={"role": "db"}, shadow=True),
     ]
-    (warning,) = rules.find_placement_problems(jobs, nodes)
+    (warning,) = await TimeSlicer().run(rules.find_placement_problems(jobs, nodes))
     assert re.fullmatch(r"no node [^,]* db", warning)
