@@ -122,6 +122,7 @@ class StandbyReplicator:
                 await self._apply_standby_results(response)
             new = rules.apply_response(pairing, response, None, now())
         elif (copied := await self._copier.copy(response, stored)) is None:
+            await self._pairings.replace(stored, rules.apply_partial_copy(pairing))
             return False
         else:
             missing = (*copied.missing, *await self._check_placement())

@@ -117,6 +117,13 @@ def apply_response(pairing: Pairing, response: SyncResponse, copied: CopyResult 
     return _take_over(replace(pairing, other=peer.id, turn=max(pairing.turn, peer.turn)), now)
 
 
+def apply_partial_copy(pairing: Pairing) -> Pairing:
+    """Return the pairing record while a copy is incomplete. An earlier failure is over, but its alarm must stay."""
+    if not pairing.trouble:
+        return pairing
+    return replace(pairing, trouble="the link works again, but the copy is not complete yet")
+
+
 def apply_failure(
     pairing: Pairing, failure: SyncFailure, downtime: DurationNs, after: DurationNs, now: TimeNs
 ) -> Pairing:

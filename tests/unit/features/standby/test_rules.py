@@ -156,6 +156,11 @@ def test_a_takeover_is_an_alarm_until_the_other_stands_by_and_people_know() -> N
     assert [*standby_faults(replace(WEST, trouble="x", missing=("y",)))] == ["standby/link", "standby/missing"]
 
 
+def test_a_long_copy_after_a_failure_keeps_the_alarm_but_not_its_reason() -> None:
+    assert "not complete" in rules.apply_partial_copy(replace(WEST, trouble="no server leads")).trouble
+    assert rules.apply_partial_copy(WEST) == WEST
+
+
 async def test_jobs_that_would_run_differently_are_named() -> None:
     nodes = [Member("n1", "127.0.0.1", 1, {"role": "web"})]
     jobs = [
