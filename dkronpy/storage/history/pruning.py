@@ -7,6 +7,7 @@ jobs are running, each one is only checked after several runs."""
 from __future__ import annotations
 
 import heapq
+from collections import OrderedDict
 from collections.abc import Awaitable, Sequence
 from functools import partial
 from itertools import islice
@@ -43,7 +44,7 @@ class Pruner:
         self._change = change
         self._unchecked: dict[str, int] = {}
         """The number of each job's new executions, by the time of the first one."""
-        self._due: dict[str, None] = {}
+        self._due: OrderedDict[str, None] = OrderedDict()
         """The jobs that have to be checked before the round ends."""
         self._is_in_round = False
         self._executions_since_call = 0
@@ -56,6 +57,8 @@ class Pruner:
         self._overrides = NO_OVERRIDES
         self._scan_position: str | None = ""
         """The last job that the scan of all jobs has reached, or None at its end. A new default restarts the scan."""
+        self._last_scanned: str | None = None
+        """That job, until its turn has come."""
 
     def mark_changed(self, jobs: Sequence[str]) -> None:
         """Count a new execution for each item of `jobs`."""
@@ -119,12 +122,17 @@ class Pruner:
             self._overrides = dict(overrides)
 
     async def _next_jobs(self, number: int) -> list[str]:
-        """Return the next jobs to check: first those that are due, then those that the scan has not reached yet."""
-        if not self._due and self._scan_position is not None:
+        """Return the next jobs to check. The scan queues more jobs once its last job has had its turn, because on a
+        busy server some jobs are always due."""
+        if self._scan_position is not None and self._last_scanned not in self._due:
             jobs = await self._read(partial(_list_jobs, self._scan_position, number))
             self._scan_position = jobs[-1] if len(jobs) == number else None
+            self._last_scanned = self._scan_position
             self._due.update(dict.fromkeys(jobs))
-        return list(islice(self._due, number))
+        jobs = list(islice(self._due, number))
+        if self._last_scanned in jobs:
+            self._last_scanned = None
+        return jobs
 
     async def _check(self, policies: RetentionByJob, now: TimeNs, budget: int) -> int:
         """Prune these jobs, and return how much of the budget that has used. Jobs that are not finished stay due."""
@@ -148,6 +156,8 @@ class Pruner:
                     self._schedule_expiry(surplus.job, surplus.next_expiry)
         finally:
             self._due.update(unfinished)
+        for job in reversed([*policies][len(found) :]):  # The budget did not reach these, so they keep their places.
+            self._due.move_to_end(job, last=False)
         return sum(surplus.cost for surplus in found)
 
     def _schedule_expiry(self, job: str, when: TimeNs | None) -> None:

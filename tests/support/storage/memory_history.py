@@ -79,6 +79,8 @@ class MemoryHistory(History):
         self.audit_log = MemoryActs()
         self._output_limit = output_limit
         self._open = False
+        self._pruned_last = ""
+        """The next batch of `prune` begins after this job."""
         self._executions: dict[Key, Execution] = {}
         self._output: dict[Key, dict[int, int]] = {}
         """Offset → byte."""
@@ -217,7 +219,10 @@ class MemoryHistory(History):
     ) -> bool:
         self._check()
         left = batch
-        for job in sorted({execution.job for execution in self._executions.values()}):
+        jobs = {execution.job for execution in self._executions.values()}
+        for job in sorted(jobs, key=lambda job: (job <= self._pruned_last, job)):
+            if left > 0:
+                self._pruned_last = job
             policy = overrides.get(job, retention)
             gone = [e.key for e in select_for_deletion(self._of(job), policy, now=now)][:left]
             self._remove(gone)

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Collection, Generator, Mapping,
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 import msgspec
 
@@ -62,8 +62,11 @@ from dkronpy.storage.store.contract import (
     StoreError,
     StoreFullError,
 )
+from dkronpy.util.tasks import run_for_each
 
 # ---- Deletes executions that the retention no longer keeps from a key-value store, in small batches.
+
+_MAX_PARALLEL_READS = 8
 
 
 async def delete(writer: StoreHistoryWriter, jobs: Mapping[str, TimeNs]) -> int:
@@ -88,9 +91,6 @@ async def rewrite(writer: StoreHistoryWriter, job: str, records: Mapping[Executi
 
 async def _prune_job(writer: StoreHistoryWriter, job: str, policy: RetentionPolicy, now: TimeNs, budget: int) -> int:
     """Delete or merge at most `budget` of the job's executions, and return their number."""
-    summary = writer.summaries[job]
-    if summary is not None and writer.merge_limit(job) < 0 and not summary.needs_records(policy, now):
-        return await _drop_oldest(writer, job, summary, policy.count, budget)
     records = await writer.load(job)
     to_delete = select_for_deletion(records.oldest_first(), policy, now=now)[:budget]
     await writer.change(records.remove(to_delete))
@@ -110,18 +110,31 @@ async def _prune_job(writer: StoreHistoryWriter, job: str, policy: RetentionPoli
     return pruned
 
 
-async def _drop_oldest(writer: StoreHistoryWriter, job: str, summary: RetentionSummary, count: int, budget: int) -> int:
-    """Delete a job's oldest runs without reading the runs that stay. Return the number of deleted executions."""
-    groups = summary.run_groups[: len(summary.run_groups) - count][:budget]
-    newest_first = await writer.records_after(job, encode_group(groups[-1]))
-    group_set = set(groups)
-    to_delete = [record for record in reversed(newest_first) if record.state.may_have_run and record.group in group_set]
-    unfinished_groups = {record.group for record in to_delete[budget:]}
-    await writer.change([[(record, None)] for record in to_delete[:budget]])
+class _OldestRuns(NamedTuple):
+    """The `groups` at the start of a job's summary, which can be deleted without reading the runs that stay."""
+
+    job: str
+    summary: RetentionSummary
+    groups: frozenset[int]
+
+
+async def _drop_oldest(writer: StoreHistoryWriter, surplus: Sequence[_OldestRuns], budget: int) -> bool:
+    """Delete at most `budget` executions of these runs in shared commits. Return whether that has used the budget."""
+    found: dict[str, list[Execution]] = {}
+
+    async def read(runs: _OldestRuns) -> None:
+        newest_first = await writer.records_after(runs.job, encode_group(max(runs.groups)))
+        found[runs.job] = [one for one in reversed(newest_first) if one.state.may_have_run and one.group in runs.groups]
+
+    await run_for_each(surplus, read, _MAX_PARALLEL_READS)
+    records = [record for runs in surplus for record in found[runs.job]]
+    await writer.change([(record, None)] for record in records[:budget])
     await writer.flush()
-    del summary.run_groups[: len(group_set - unfinished_groups)]
-    writer.summaries[job] = summary
-    return len(to_delete[:budget])
+    unfinished = {(record.job, record.group) for record in records[budget:]}
+    for job, summary, groups in surplus:
+        del summary.run_groups[: sum((job, group) not in unfinished for group in groups)]
+        writer.summaries[job] = summary
+    return len(records) >= budget
 
 
 async def _flush_and_summarize(writer: StoreHistoryWriter, by_job: Mapping[str, JobRecords]) -> None:
@@ -291,17 +304,26 @@ class StoreHistory(History):
             return True
         default = self._cap_retention(policy)
         pruned_jobs = 0
+        oldest: list[_OldestRuns] = []
+        reserved = 0  # The part of the budget that `oldest` needs at least.
         for _ in range(len(writer.summaries)):
             job, summary = next(iter(writer.summaries.items()))
             # The jobs take turns, or the first ones would use up every batch as long as they keep running.
             writer.summaries.move_to_end(job)
             job_policy = self._cap_retention(overrides[job]) if job in overrides else default
-            if summary is None or summary.may_exceed(job_policy, now):
-                budget -= max(await _prune_job(writer, job, job_policy, now, budget), 1)
-                pruned_jobs += 1
-                if budget <= 0 or pruned_jobs == _JOBS_PER_PRUNING:
-                    return True
-        return False
+            if summary is not None and not summary.may_exceed(job_policy, now):
+                continue
+            if summary is None or writer.merge_limit(job) >= 0 or summary.needs_records(job_policy, now):
+                budget -= max(await _prune_job(writer, job, job_policy, now, budget - reserved), 1)
+            else:
+                groups = summary.run_groups[: len(summary.run_groups) - job_policy.count][: budget - reserved]
+                oldest.append(_OldestRuns(job, summary, frozenset(groups)))
+                reserved += len(groups)
+            pruned_jobs += 1
+            if budget <= reserved or pruned_jobs == _JOBS_PER_PRUNING:
+                await _drop_oldest(writer, oldest, budget)
+                return True
+        return await _drop_oldest(writer, oldest, budget)
 
     def _cap_retention(self, policy: RetentionPolicy) -> RetentionPolicy:
         failed = None if policy.failed_count is None else min(policy.failed_count, self._max_runs)

@@ -391,3 +391,11 @@ async def test_a_server_that_has_not_pruned_for_long_checks_all_jobs(
             await history.write([ran(job, T0), ran(job, T0 + 1)], [])
         await prune(history, 1)
         assert await history.count(ExecutionQuery()) == 5
+
+
+async def test_a_quiet_job_is_pruned_although_others_are_always_due(history: History) -> None:
+    await history.write([ran(job, T0 + number) for job in "abcz" for number in range(2)], [])
+    for turn in range(1, 16):
+        await history.write([ran(job, T0 + 20 * turn + number) for job in "abc" for number in range(20)], [])
+        await history.prune(RetentionPolicy(1), now=T0, batch=2)
+    assert await history.count(ExecutionQuery(job="z")) == 1

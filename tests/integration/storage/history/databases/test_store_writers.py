@@ -183,6 +183,14 @@ async def test_jobs_that_keep_running_do_not_keep_others_from_being_pruned() -> 
         assert await history.count(ExecutionQuery(job="z")) == 1
 
 
+async def test_the_oldest_runs_of_several_jobs_are_deleted_in_one_commit() -> None:
+    async with opened(store := MemoryStore()) as history:
+        await history.write([ran(job, T0 + n) for job in "abcde" for n in range(2)], [])
+        before = (await store.list("")).revision
+        assert not await history.prune(RetentionPolicy(1), now=T0)
+        assert (await history.count(ExecutionQuery()), (await store.list("")).revision) == (5, before + 1)
+
+
 async def test_etcd_is_killed_under_load(tmp_path: Path) -> None:
     with Etcd(tmp_path) as etcd:
         stores = [EtcdStore(StoreAccess([etcd.address], timeout=5.0)) for _ in range(2)]
