@@ -63,7 +63,7 @@ class StateTable(MutableMapping[str, JobState]):
     def __init__(self, stored: Mapping[str, StoredState], notable: Mapping[str, JobState]) -> None:
         self._stored = stored
         self._entries: dict[str, StoredState | JobState] = {**stored, **notable}
-        self._notable = dict.fromkeys(notable)
+        self._notable = dict(notable)
 
     @classmethod
     def of(cls, states: Mapping[str, JobState]) -> StateTable:
@@ -71,7 +71,7 @@ class StateTable(MutableMapping[str, JobState]):
 
     def notable(self, others: Iterable[str] = ()) -> dict[str, JobState]:
         """Return the states that are or may be notable, and those of the `others`."""
-        return {name: self[name] for name in (*self._notable, *others) if name in self._entries}
+        return self._notable | {name: self[name] for name in others if name in self._entries}
 
     def spent_among(self, jobs: Mapping[str, Job]) -> list[str]:
         """Return the ephemeral jobs whose states are `spent`. Most notable states may belong to deleted jobs."""
@@ -81,7 +81,9 @@ class StateTable(MutableMapping[str, JobState]):
         """Drop the table's own copy of a job's state if it equals `state`, which the mirror has just stored."""
         if self._entries.get(name) == state and (stored := self._stored.get(name)) and stored.value == state:
             self._entries[name] = stored
-            if not is_notable(state):
+            if is_notable(state):
+                self._notable[name] = state
+            else:
                 self._notable.pop(name, None)
 
     def get_or(self, name: str, default: JobState) -> JobState:
@@ -100,8 +102,7 @@ class StateTable(MutableMapping[str, JobState]):
         return entry if isinstance(entry, JobState) else entry.value
 
     def __setitem__(self, name: str, state: JobState) -> None:
-        self._entries[name] = state
-        self._notable[name] = None
+        self._entries[name] = self._notable[name] = state
 
     def __delitem__(self, name: str) -> None:
         del self._entries[name]
