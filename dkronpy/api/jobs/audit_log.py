@@ -136,8 +136,9 @@ class AuditLogRoutes(ContextResource, tag="cluster"):
         if query.job_values:
             renames = self._mirror.past_renames
             jobs = {id: follow_renames(renames, one.name, one.at) for id, one in events if is_job_write(one)}
-            names = set(jobs.values())
-            edits = {name: visibility.redact_edits(await self._catalog.jobs.list_edits(name)) for name in names}
+            names = list(set(jobs.values()))
+            listings = await self._catalog.jobs.list_edits_of_each(names)
+            edits = dict(zip(names, map(visibility.redact_edits, listings), strict=True))
             events = [(id, with_job_values(one, edits[jobs[id]]) if id in jobs else one) for id, one in events]
         items = [describe_audit_event(id, event, values=sees_values(visibility, event)) for id, event in events]
         return respond(request, items, headers={"X-Next-Cursor": cursor} if cursor else None)

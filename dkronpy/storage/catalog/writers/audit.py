@@ -151,6 +151,9 @@ class ArchivedStore(Store):
     async def get(self, key: str) -> StoreEntry | None:
         return await self._store.get(key)
 
+    async def get_all(self, keys: Sequence[str]) -> Sequence[StoreEntry | None]:
+        return await self._store.get_all(keys)
+
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         return await self._store.list(prefix, after=after, limit=limit)
 
@@ -166,6 +169,8 @@ class ArchivedStore(Store):
         except contract.OutcomeUnknownError:
             self._archive_events(operations)  # an extra event in the archive is better than a missing event
             raise
+        finally:
+            self.max_parts = self._store.max_parts
         self._archive_events(operations)
         return revision
 

@@ -130,15 +130,13 @@ class ConsulEndpoints:
     ) -> ConsulResponse:
         """Send a PUT that must not be applied twice. With `priority`, don't wait for other calls, even at the
         connection limit. Raises ConsulCallError, or StoreUnavailableError if no endpoint can be reached."""
-        call = self._call_any if priority else self._call
-        return await call(_ConsulRequest(path, accepted, body, idempotent=False))
+        return await self._call(_ConsulRequest(path, accepted, body, idempotent=False), priority=priority)
 
     async def read(
         self, path: str, body: bytes | None = None, *, accepted: Set[int] = _OK_STATUSES, priority: bool = False
     ) -> ConsulResponse:
         """Send a GET, or with a `body` a PUT that changes nothing. See `write` for `priority` and the errors."""
-        call = self._call_any if priority else self._call
-        return await call(_ConsulRequest(path, accepted, body))
+        return await self._call(_ConsulRequest(path, accepted, body), priority=priority)
 
     async def check_version(self) -> None:
         """Raise StoreUnavailableError if Consul is too old or no machine answers. Accept a Consul that hides its
@@ -172,8 +170,10 @@ class ConsulEndpoints:
     def _address(self) -> str:
         return self._addresses[self._endpoint_index % len(self._addresses)]
 
-    async def _call(self, request: _ConsulRequest) -> ConsulResponse:
-        """Wait for a free connection and make the call."""
+    async def _call(self, request: _ConsulRequest, *, priority: bool) -> ConsulResponse:
+        """Make the call. Without `priority`, wait for a free connection first."""
+        if priority:
+            return await self._call_any(request)
         try:
             async with asyncio.timeout(self._timeout):
                 await self._connection_slots.acquire()

@@ -134,6 +134,13 @@ class DynamoDbStore(ChangeLogStore[TransactionQueue]):
             entries += await super().get_all(keys[start : start + _MAX_PARALLEL_READS])
         return entries
 
+    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+        """Read a few listings at a time, for the same reason as in `get_all`."""
+        listings: list[Sequence[StoreEntry]] = []
+        for start in range(0, len(prefixes), _MAX_PARALLEL_READS):
+            listings += await super().list_each(prefixes[start : start + _MAX_PARALLEL_READS])
+        return listings
+
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         """Implement `Store.list`. DynamoDB reads a page item by item while other servers write. So the commits that
         happened meanwhile are read from the log and applied, and the page shows the state at one revision."""
