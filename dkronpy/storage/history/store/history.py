@@ -134,6 +134,10 @@ async def _drop_oldest(writer: StoreHistoryWriter, surplus: Sequence[_OldestRuns
     for job, summary, groups in surplus:
         del summary.run_groups[: sum((job, group) not in unfinished for group in groups)]
         writer.summaries[job] = summary
+    reached = {record.job for record in records[:budget]}
+    for record in reversed(records[budget:]):
+        if record.job not in reached:  # The job has not had its turn.
+            writer.summaries.move_to_end(record.job, last=False)
     return len(records) >= budget
 
 

@@ -183,6 +183,15 @@ async def test_jobs_that_keep_running_do_not_keep_others_from_being_pruned() -> 
         assert await history.count(ExecutionQuery(job="z")) == 1
 
 
+async def test_a_job_that_runs_on_many_nodes_does_not_take_the_turn_of_the_next() -> None:
+    async with opened(MemoryStore()) as history:
+        await history.write([ran(job, T0, node=node) for job in "az" for node in "xy"] + [ran("z", T0 + 1)], [])
+        for n in range(1, 5):
+            await history.write([ran("a", T0 + n, node=node) for node in "xy"], [])
+            await history.prune(RetentionPolicy(1), now=T0, batch=2)
+        assert await history.count(ExecutionQuery(job="z")) == 1
+
+
 async def test_the_oldest_runs_of_several_jobs_are_deleted_in_one_commit() -> None:
     async with opened(store := MemoryStore()) as history:
         await history.write([ran(job, T0 + n) for job in "abcde" for n in range(2)], [])
