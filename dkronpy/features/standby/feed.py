@@ -29,7 +29,7 @@ class ChangePage(NamedTuple):
     more: bool
 
 
-class ChangeFeed:
+class StandbyFeed:
     """The records of a mirror in the order of their revisions, followed by all later changes. A feed closes itself if
     nobody reads it."""
 

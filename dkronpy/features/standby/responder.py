@@ -9,7 +9,7 @@ from dkronpy.core.model.job_state import JobState, StandbyResults
 from dkronpy.core.planner.backfills import backfill_progress, is_backfill_in_flight
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.standby import model
-from dkronpy.features.standby.feed import ChangeFeed, ChangePage
+from dkronpy.features.standby.feed import ChangePage, StandbyFeed
 from dkronpy.features.standby.model import Pairing, PairingStatus, SyncRequest, SyncResponse
 from dkronpy.features.standby.store import count_replicated, relative_key
 from dkronpy.storage.catalog.job_names import state_of
@@ -21,7 +21,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 class SyncResponder:
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
-        self._feeds: dict[str, ChangeFeed] = {}
+        self._feeds: dict[str, StandbyFeed] = {}
         """The feed of each standby, by its id. Two standbys ask while one replaces the other."""
 
     def respond(self, pairing: Pairing, request: SyncRequest, now: TimeNs) -> SyncResponse:
@@ -65,7 +65,7 @@ class SyncResponder:
         if feed is None or not feed.can_read(after):
             if feed is not None:
                 feed.close()
-            feed = self._feeds[request.stance.id] = ChangeFeed(self._mirror)
+            feed = self._feeds[request.stance.id] = StandbyFeed(self._mirror)
         page = feed.read(after, request.most)
         is_sorting = page.more and not page.changes
         return page, after == 0 and not is_sorting
