@@ -9,6 +9,7 @@ import logging
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
+from itertools import islice
 from typing import Final
 
 import msgspec
@@ -408,10 +409,12 @@ class ExecutionManager(ExecutionListener):
         now = self._loop.time()
         due = [execution for execution, due_at in self._with_new_output.items() if due_at <= now]
         in_files = [execution for execution in due if not execution.output.is_held]
-        held = [execution for execution in due if execution.output.is_held]
-        for execution in in_files + held[:_MAX_SPILLS_PER_INTERVAL]:
-            del self._with_new_output[execution]
+        held = [*islice((execution for execution in due if execution.output.is_held), _MAX_SPILLS_PER_INTERVAL)]
+        for execution in held:
             execution.output.spill()
+            execution.output.close_segment()  # More calls may wait for their host than the runner has descriptors.
+        for execution in in_files + held:
+            del self._with_new_output[execution]
             self._emit(OutputGrew(execution.key, execution.output.size))
         self._output_timer = None
         if self._with_new_output:

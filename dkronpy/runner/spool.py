@@ -268,7 +268,7 @@ class SpoolOutput:
     def close(self) -> None:
         if self.mask is not None:
             self.append(b"", last=True)
-        self._close_segment()
+        self.close_segment()
         if self.copy is not None:
             self.copy.close()
 
@@ -284,7 +284,8 @@ class SpoolOutput:
         except OSError as error:  # a job may have put files there
             log.warning("can't delete the output of an execution: %s", error)
 
-    def _close_segment(self) -> None:
+    def close_segment(self) -> None:
+        """Close the open file. Later output begins a new segment."""
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
@@ -322,7 +323,7 @@ class SpoolOutput:
         """Return the descriptor of the segment for the next byte. Begin a new segment if the current one is full."""
         if self._fd >= 0 and self._free_bytes > 0:
             return self._fd
-        self._close_segment()
+        self.close_segment()
         if not self._segments:
             with suppress(FileExistsError):
                 os.mkdir(self._directory, 0o700)
@@ -337,7 +338,7 @@ class SpoolOutput:
     def _make_room(self, error: OSError) -> bool:
         """Handle a failed write. On a full disk, drop the copy or older output, and return True to try again.
         Otherwise the bytes are lost."""
-        self._close_segment()
+        self.close_segment()
         if error.errno in {errno.ENOSPC, errno.EDQUOT}:
             if self.copy is not None:
                 self.copy.truncate_and_close(error)

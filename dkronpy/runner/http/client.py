@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import resource
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
@@ -39,8 +39,12 @@ class HttpJobClient:
     def __init__(self) -> None:
         self._sender_modules = DeferredModules(_SENDER_MODULES)
         self._sender: HttpSender | None = None
-        # Neither one host nor the idle connections may take all descriptors.
-        self._max_descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
+        file_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+        self._max_descriptors = file_limit // 4
+        """The limit for one host, and for the idle connections."""
+        self._max_calls = file_limit * 2 // 3
+        """The limit for all hosts together, which leaves descriptors for the journal and for other jobs."""
+        self._free_calls = asyncio.Semaphore(self._max_calls)
         self._queues = defaultdict[tuple[str, int, bool], HostQueue](HostQueue)
         """By host, port, and whether the jobs have `maxCallsPerHost`, so that such a job holds up none without it."""
 
@@ -57,9 +61,13 @@ class HttpJobClient:
         queue = self._queues[key]
         limit = min(config.max_calls or MAX_CALLS_PER_HOST, self._max_descriptors)
         try:
-            await (queue.enter(limit) if len(queue) < limit else _enter_with_note(queue, limit, write))
+            await _wait_for_host(queue, limit, write)
             try:
-                return await sender.call(config, webhook_id, write, piece_bytes)
+                await self._wait_for_descriptor(write)
+                try:
+                    return await sender.call(config, webhook_id, write, piece_bytes)
+                finally:
+                    self._free_calls.release()
             finally:
                 queue.leave()
         finally:
@@ -70,6 +78,12 @@ class HttpJobClient:
         if self._sender is not None:
             await self._sender.close()
 
+    def _wait_for_descriptor(self, write: Callable[[bytes], None]) -> Awaitable[object]:
+        if not self._free_calls.locked():
+            return self._free_calls.acquire()
+        note = f"waiting for one of this node's {self._max_calls} calls in flight: raise its hard limit of open files"
+        return _wait_with_note(self._free_calls.acquire(), note, write)
+
     async def _load_sender(self) -> HttpSender:
         await _IMPORT_THREAD.run_shared(self._sender_modules.load)
         from dkronpy.runner.http.sender import HttpSender
@@ -78,12 +92,18 @@ class HttpJobClient:
         return self._sender
 
 
-async def _enter_with_note(queue: HostQueue, limit: int, write: Callable[[bytes], None]) -> None:
+def _wait_for_host(queue: HostQueue, limit: int, write: Callable[[bytes], None]) -> Awaitable[object]:
+    if len(queue) < limit:
+        return queue.enter(limit)
+    note = f"waiting behind {len(queue)} calls to the same host, which takes {limit} at a time"
+    return _wait_with_note(queue.enter(limit), note, write)
+
+
+async def _wait_with_note(turn: Awaitable[object], note: str, write: Callable[[bytes], None]) -> None:
     """Wait for a turn. If that takes a while, say why in the output."""
-    note = format_note(f"waiting behind {len(queue)} calls to the same host, which takes {limit} at a time")
-    timer = asyncio.get_running_loop().call_later(_NOTE_DELAY_SECONDS, write, note)
+    timer = asyncio.get_running_loop().call_later(_NOTE_DELAY_SECONDS, write, format_note(note))
     try:
-        await queue.enter(limit)
+        await turn
     finally:
         timer.cancel()
 

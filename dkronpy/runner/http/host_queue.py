@@ -50,7 +50,8 @@ class HostQueue:
 
     def leave(self) -> None:
         self._in_flight -= 1
-        self._admit(1)
+        # Replacing every call would keep thousands in flight after a host has recovered, and stall the event loop.
+        self._admit(1 if self._starts_in_interval < _MIN_STARTS_PER_INTERVAL else 0)
 
     def _admit(self, paced_calls: int) -> None:
         """Let waiting calls begin. Beyond `UNPACED_CALLS` in flight, only `paced_calls` may."""

@@ -5,11 +5,14 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import resource
 import ssl
 import threading
 from collections.abc import AsyncIterator
+from contextlib import ExitStack
 from pathlib import Path
 
+import psutil
 import pytest
 from msgspec.structs import replace
 from standardwebhooks import Webhook, WebhookVerificationError
@@ -224,3 +227,31 @@ async def test_calls_wait_in_order_say_so_and_can_be_killed(agent: Agent):
         gate.set()
         assert [(await agent.end(keys[number])).error for number in (0, 2, 3)] == [""] * 3
     assert [seen.target for seen in slow.calls if seen.target != "/unlimited"] == ["/0", "/2", "/3"]
+
+
+async def test_waiting_calls_keep_no_file_open(agent: Agent):
+    gate = threading.Event()
+    with threaded_server(lambda _: (200 if gate.wait(30) else 500, {})) as server:
+        keys = [await agent.start(executor="http", url=server.url, method="GET", maxCallsPerHost="1") for _ in range(9)]
+        await agent.until(lambda: agent.heard(OutputGrew, keys[-1]))
+        open_files = psutil.Process(agent.runner.pid).open_files()
+        gate.set()
+        assert {(await agent.end(key)).error for key in keys} == {""}
+    assert [file.path for file in open_files if "/out/" in file.path] == []
+
+
+async def test_calls_to_many_slow_hosts_wait_instead_of_taking_all_descriptors(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(resource, "getrlimit", lambda _: (12, 12))
+        client = HttpJobClient()
+    gate = threading.Event()
+    notes = []
+    with ExitStack() as stack:
+        servers = [stack.enter_context(threaded_server(lambda _: (200 if gate.wait(30) else 500, {}))) for _ in "abcde"]
+        configs = [parse_http({"method": "GET", "url": server.url}) for server in servers * 2]
+        calls = asyncio.gather(*(client.run(DISPATCH, config, notes.append) for config in configs))
+        await eventually(lambda: len(notes) == 2 and sum(len(server.calls) for server in servers) == 8)
+        assert all(b"8 calls in flight" in note for note in notes)
+        gate.set()
+        assert {outcome.error for outcome in await calls} == {""}
+    await client.close()

@@ -58,3 +58,16 @@ async def test_a_burst_begins_even_if_no_call_ends() -> None:
     assert sum(call.done() for call in calls) == UNPACED_CALLS
     await asyncio.gather(*calls)
     assert len(queue) == 300
+
+
+async def test_a_host_that_has_become_fast_gets_its_backlog_over_few_connections() -> None:
+    queue = HostQueue()
+    calls = [asyncio.create_task(queue.enter(300)) for _ in range(1000)]
+    await asyncio.gather(*calls[:300])
+    for _ in range(600):
+        queue.leave()
+    await asyncio.sleep(0)
+    assert sum(call.done() for call in calls) == 600 + UNPACED_CALLS
+    for _ in range(100):
+        queue.leave()
+    await asyncio.gather(*calls)
