@@ -110,6 +110,7 @@ class RecordCopier(Writer):
         edited_here = {find_new_name(self._mirror, name) or name for name in unseen}
         self._queue_renamed_jobs()
         keys_by_problem: dict[str, list[str]] = {}
+        bulk_prefixes = f"{self._keys.job.name}/", f"{self._keys.state.name}/"
         for batch in await _batches(self._to_copy):
             problems = await asyncio.gather(*(self._write(key, fence, edited_here, busy) for key in batch))
             if _WRITE_CONFLICT in problems:
@@ -117,6 +118,8 @@ class RecordCopier(Writer):
             for key, problem in zip(batch, problems, strict=True):
                 if problem:
                     keys_by_problem.setdefault(problem, []).append(key)
+                elif self._to_copy[key] is not None and key.startswith(bulk_prefixes):
+                    del self._to_copy[key]  # A first copy reuses this memory for the records that it writes.
         for keys in keys_by_problem.values():
             keys.sort()
         unseen = tuple(key.partition("/")[2] for key in keys_by_problem.get(_UNSEEN_MESSAGE, ()))
@@ -159,7 +162,7 @@ class RecordCopier(Writer):
         self.was_interrupted = False
         if response.more:
             return False
-        # A server only lists the deletions since it was first asked, and release 0.3.0 lists none.
+        # A server forgets old deletions, and release 0.3.0 lists none.
         is_complete = len(self._peer_keys) == response.total
         if not is_complete:
             self.revision = 0

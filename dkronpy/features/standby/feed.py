@@ -1,9 +1,9 @@
-"""Tracks which records a standby has yet to receive, so that a sync costs as much as its changes, not as all jobs."""
+"""Tracks which records a standby has yet to receive, so that a sync only has to look at the changed records."""
 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
 from dkronpy.core.values.units import HOUR
@@ -33,10 +33,13 @@ class StandbyFeed:
     """The records of a mirror in the order of their revisions, followed by all later changes. A feed closes itself if
     nobody reads it."""
 
-    def __init__(self, mirror: Mirror) -> None:
+    def __init__(self, mirror: Mirror, deleted: Iterable[tuple[AnyKind, Any]]) -> None:
+        """`deleted` has the kinds and ids of earlier records that the reader may still have."""
         self._mirror = mirror
         self._kinds = replicated_kinds(mirror.keys)
         self._unsorted = {name: dict(mirror.table(kind)) for name, kind in self._kinds.items()}
+        for kind, id in deleted:
+            self._unsorted[kind.name].setdefault(id, Versioned(None, mirror.revision))
         self._heap: list[_Entry] = []
         self._unconfirmed: list[_Entry] = []
         """The last page, which is sent again if the next read shows that it was lost."""
@@ -45,19 +48,19 @@ class StandbyFeed:
         self._read_at = mirror.last_change
         self._unread_deletions = 0
         self._numbering = mirror.numbering
-        self._is_open = True
+        self.is_open = True
         self._unsubscribe = mirror.subscribe(self._on_change, *self._kinds.values())
 
     def close(self) -> None:
-        if self._is_open:
-            self._is_open = False
+        if self.is_open:
+            self.is_open = False
             self._unsubscribe()
             self._unsorted.clear()
             self._heap.clear()
             self._unconfirmed.clear()
 
     def can_read(self, after: int) -> bool:
-        return self._is_open and self._numbering == self._mirror.numbering and after >= self._after
+        return self.is_open and self._numbering == self._mirror.numbering and after >= self._after
 
     def can_resume(self, after: int) -> bool:
         """Return whether a reader is known to have got as far as `after` in this store. A store that was restored uses

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Any
+from collections import deque
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
 
 from dkronpy.core.model.job_state import JobState, StandbyResults
 from dkronpy.core.planner.backfills import backfill_progress, is_backfill_in_flight
@@ -11,11 +12,14 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.features.standby import model
 from dkronpy.features.standby.feed import ChangePage, StandbyFeed
 from dkronpy.features.standby.model import Pairing, PairingStatus, SyncRequest, SyncResponse
-from dkronpy.features.standby.store import count_replicated, relative_key
+from dkronpy.features.standby.store import count_replicated, pairing_of, relative_key, replicated_kinds
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import AnyKind
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange
+
+MAX_RECENT_DELETIONS: Final = 20_000
 
 
 class SyncResponder:
@@ -23,6 +27,10 @@ class SyncResponder:
         self._mirror = mirror
         self._feeds: dict[str, StandbyFeed] = {}
         """The feed of each standby, by its id. Two standbys ask while one replaces the other."""
+        self._kinds = replicated_kinds(mirror.keys)
+        self._recent_deletions = deque[tuple[AnyKind, Any]](maxlen=MAX_RECENT_DELETIONS)
+        """A standby that comes from another server needs the deletions since its last sync, or else a full copy."""
+        mirror.subscribe(self._note_deletions)
 
     def respond(self, pairing: Pairing, request: SyncRequest, now: TimeNs) -> SyncResponse:
         mirror = self._mirror
@@ -56,6 +64,7 @@ class SyncResponder:
     def _read_page(self, request: SyncRequest) -> tuple[ChangePage, bool]:
         """Return the requested changes, and whether they are the first page of a full copy."""
         if (after := request.after) is None:
+            self._close_feed(request.stance.id)
             return ChangePage((), self._mirror.revision, more=False), False
         feed = self._feeds.get(request.stance.id)
         if feed is not None and feed.can_resume(request.resume_after):
@@ -63,12 +72,23 @@ class SyncResponder:
         if after > self._mirror.revision:  # this server lags, or the store was restored
             after = 0
         if feed is None or not feed.can_read(after):
-            if feed is not None:
-                feed.close()
-            feed = self._feeds[request.stance.id] = StandbyFeed(self._mirror)
+            self._close_feed(request.stance.id)
+            feed = self._feeds[request.stance.id] = StandbyFeed(self._mirror, self._recent_deletions if after else ())
         page = feed.read(after, request.most)
         is_sorting = page.more and not page.changes
         return page, after == 0 and not is_sorting
+
+    def _close_feed(self, standby: str) -> None:
+        """Close the standby's feed, if it has one, and forget all closed feeds."""
+        if standby in self._feeds:
+            self._feeds[standby].close()
+        self._feeds = {id: feed for id, feed in self._feeds.items() if feed.is_open}
+
+    def _note_deletions(self, changes: Sequence[RecordChange]) -> None:
+        if pairing_of(self._mirror) is not None:
+            for change in changes:
+                if change.new is None and (kind := self._kinds.get(change.kind)) is not None:
+                    self._recent_deletions.append((kind, kind.id(change.name, change.key)))
 
 
 def _encode_for_peer(keys: Keys, kind: AnyKind, value: Any) -> str:

@@ -11,6 +11,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.features.standby import feed
 from dkronpy.features.standby.model import Pairing, PairingStatus, SyncRequest, SyncResponse
 from dkronpy.features.standby.responder import SyncResponder
+from dkronpy.features.standby.store import PairingWriter
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Delete, Put
 from tests.simulation.regions import Outside, Region, region
@@ -31,7 +32,7 @@ async def write(at: Region, **owners: str | None) -> None:
     await at.mirror.wait_for_revision(await at.store.commit([], operations))
 
 
-def ask(responder: SyncResponder, after: int, standby: str = "west", **options: int) -> SyncResponse:
+def ask(responder: SyncResponder, after: int | None, standby: str = "west", **options: int) -> SyncResponse:
     return responder.respond(Pairing("east"), SyncRequest(PairingStatus.of(Pairing(standby)), after, **options), 0)
 
 
@@ -95,3 +96,23 @@ async def test_a_copy_resumes_only_if_the_server_has_followed_the_store_since(ea
     for _ in range(2):  # The first response is lost.
         response = ask(responder, 0, resume_after=position)
         assert (response.whole, [*response.records], response.deleted) == expected
+
+
+async def test_a_server_lists_deletions_that_precede_the_first_request_to_it(east) -> None:
+    await PairingWriter(east.store, east.mirror, lambda: 1).create(standby=False)
+    first, second = SyncResponder(east.mirror), SyncResponder(east.mirror)
+    await write(east, old="ann", gone="ann", back="ann")
+    position = ask(first, 0).revision
+    await write(east, gone=None, back=None)
+    await write(east, back="bob")
+    response = ask(second, position)
+    assert (response.whole, [*response.records], response.deleted) == (False, ["jobs/back"], ("jobs/gone",))
+
+
+async def test_a_feed_ends_when_its_standby_takes_over(east) -> None:
+    responder = SyncResponder(east.mirror)
+    listeners = len(east.mirror._listeners)
+    ask(responder, 0)
+    assert len(east.mirror._listeners) == listeners + 1
+    ask(responder, None)
+    assert len(east.mirror._listeners) == listeners
