@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 _Work = Coroutine[Any, Any, object]
 _Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
 
 
 async def wait_for_event(event: asyncio.Event, timeout_seconds: float | None) -> bool:
@@ -27,18 +28,21 @@ async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
     await asyncio.gather(*filter(None, tasks), return_exceptions=True)
 
 
-async def run_for_each(items: Iterable[_Item], work: Callable[[_Item], Awaitable[object]], limit: int) -> None:
-    """Work on up to `limit` items at a time. After an error, take no more items, let the work that has begun finish,
-    and raise the first error."""
-    remaining = iter(items)
+async def run_for_each(
+    items: Iterable[_Item], work: Callable[[_Item], Awaitable[_Result]], limit: int
+) -> list[_Result]:
+    """Work on up to `limit` items at a time, and return the results in the order of the items. After an error, take no
+    more items, let the work that has begun finish, and raise the first error."""
+    remaining = enumerate(items)
+    results: dict[int, _Result] = {}
     errors: list[Exception] = []
 
     async def worker() -> None:
         try:
-            for item in remaining:
+            for index, item in remaining:
                 if errors:
                     return
-                await work(item)
+                results[index] = await work(item)
         except Exception as error:  # noqa: BLE001 -- raised below
             errors.append(error)
 
@@ -48,6 +52,7 @@ async def run_for_each(items: Iterable[_Item], work: Callable[[_Item], Awaitable
         raise errors[0]
     for task in workers:
         task.result()  # A TaskGroup ignores a task that a library has cancelled.
+    return [results[index] for index in range(len(results))]
 
 
 class TaskEndedError(Exception):

@@ -175,13 +175,7 @@ class Store(ABC):
     async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
         """Return what `list_all` returns for each of a few hundred prefixes, in their order. Raises
         StoreUnavailableError."""
-        found: dict[str, Sequence[StoreEntry]] = {}
-
-        async def read(prefix: str) -> None:
-            found[prefix] = await list_all(self, prefix)
-
-        await run_for_each(prefixes, read, MAX_BACKGROUND_REQUESTS)
-        return [found[prefix] for prefix in prefixes]
+        return await run_for_each(prefixes, lambda prefix: list_all(self, prefix), MAX_BACKGROUND_REQUESTS)
 
     @abstractmethod
     def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:

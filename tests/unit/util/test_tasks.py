@@ -111,3 +111,16 @@ async def test_after_an_error_begun_work_finishes_and_no_more_begins() -> None:
 async def test_work_that_a_library_cancels_does_not_count_as_done() -> None:
     with pytest.raises(asyncio.CancelledError):
         await run_for_each([1], lambda _: is_cancelled_by_a_library(), 3)
+
+
+async def test_results_keep_the_order_of_their_items() -> None:
+    last_is_done = asyncio.Event()
+
+    async def work(letter: str) -> str:
+        if letter == "a":
+            await last_is_done.wait()
+        elif letter == "c":
+            last_is_done.set()
+        return letter.upper()
+
+    assert await run_for_each("abc", work, 2) == ["A", "B", "C"]

@@ -120,14 +120,12 @@ class _OldestRuns(NamedTuple):
 
 async def _drop_oldest(writer: StoreHistoryWriter, surplus: Sequence[_OldestRuns], budget: int) -> bool:
     """Delete at most `budget` executions of these runs in shared commits. Return whether that has used the budget."""
-    found: dict[str, list[Execution]] = {}
 
-    async def read(runs: _OldestRuns) -> None:
+    async def read(runs: _OldestRuns) -> list[Execution]:
         newest_first = await writer.records_after(runs.job, encode_group(max(runs.groups)))
-        found[runs.job] = [one for one in reversed(newest_first) if one.state.may_have_run and one.group in runs.groups]
+        return [one for one in reversed(newest_first) if one.state.may_have_run and one.group in runs.groups]
 
-    await run_for_each(surplus, read, _MAX_PARALLEL_READS)
-    records = [record for runs in surplus for record in found[runs.job]]
+    records = [record for found in await run_for_each(surplus, read, _MAX_PARALLEL_READS) for record in found]
     await writer.change([(record, None)] for record in records[:budget])
     await writer.flush()
     unfinished = {(record.job, record.group) for record in records[budget:]}

@@ -20,6 +20,7 @@ from dkronpy.storage.store.dynamodb.table import DynamoDbTable
 from dkronpy.storage.store.dynamodb.writer import TransactionQueue
 from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Commit, Watches
+from dkronpy.util.tasks import run_for_each
 
 _MAX_PARALLEL_READS: Final = 8
 MIN_POLL_INTERVAL_SECONDS: Final = 0.05
@@ -129,17 +130,11 @@ class DynamoDbStore(ChangeLogStore[TransactionQueue]):
     async def get_all(self, keys: Sequence[str]) -> Sequence[StoreEntry | None]:
         """Read a few keys at a time. A hundred reads at once would spend their time limit waiting for each other, and
         the watch and the renewal of the lease would wait behind them."""
-        entries: list[StoreEntry | None] = []
-        for start in range(0, len(keys), _MAX_PARALLEL_READS):
-            entries += await super().get_all(keys[start : start + _MAX_PARALLEL_READS])
-        return entries
+        return await run_for_each(keys, self.get, _MAX_PARALLEL_READS)
 
     async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
         """Read a few listings at a time, for the same reason as in `get_all`."""
-        listings: list[Sequence[StoreEntry]] = []
-        for start in range(0, len(prefixes), _MAX_PARALLEL_READS):
-            listings += await super().list_each(prefixes[start : start + _MAX_PARALLEL_READS])
-        return listings
+        return await run_for_each(prefixes, lambda prefix: contract.list_all(self, prefix), _MAX_PARALLEL_READS)
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         """Implement `Store.list`. DynamoDB reads a page item by item while other servers write. So the commits that

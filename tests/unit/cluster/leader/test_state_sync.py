@@ -128,6 +128,27 @@ async def test_reads_jobs_that_change_while_others_are_read() -> None:
         assert found["b"][-1].job is None
 
 
+@pytest.mark.parametrize("seed", range(5))
+async def test_overlapping_reads_miss_no_edit(seed: int) -> None:
+    rng = random.Random(seed)
+    names = "abcdef"
+    async with catalog() as (store, _, jobs):
+        for name in names * 2:
+            await edit(jobs, name)
+
+        async def read_between_edits(prefix: str):
+            await edit(jobs, rng.choice(names))
+            entries = await list_all(store, prefix)
+            await edit(jobs, rng.choice(names))
+            return entries
+
+        store.list_each = lambda prefixes: asyncio.gather(*map(read_between_edits, prefixes))
+        found = await read_unadopted_edits(store.catalog)
+        del store.list_each
+        assert sum(map(len, found.values())) == 4 * len(names)
+        assert found == await stored(jobs, *names)
+
+
 async def test_edits_that_the_watch_missed_are_read() -> None:
     async with catalog() as (store, mirror, jobs):
         for name in ("a", "b"):
