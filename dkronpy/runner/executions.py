@@ -69,8 +69,10 @@ class ExecutionManager(ExecutionListener):
         """The executions that earlier, still living runners had when this runner started."""
         self._with_directory: set[ExecutionKey] = set()
         """The executions whose directories must not be pruned, including those of earlier runners."""
-        self._with_new_output: dict[LocalExecution, float] = {}
-        """The executions whose output the agent has yet to hear of, and from when on it may."""
+        self._with_new_output: dict[LocalExecution, None] = {}
+        """The executions whose output in files the agent has yet to hear of."""
+        self._with_held_output: dict[LocalExecution, float] = {}
+        """The executions whose output is only in memory, in the order of the times at which it may go to a file."""
         self._output_timer: asyncio.TimerHandle | None = None
         self._journaled_output_bytes = 0
         self.journals_output = True
@@ -213,8 +215,11 @@ class ExecutionManager(ExecutionListener):
 
     def on_output(self, execution: LocalExecution) -> None:
         # The agent reads new output from files. If the execution ends during the delay, held output needs none.
-        delay = _OUTPUT_EVENT_INTERVAL_SECONDS if execution.output.is_held else 0
-        self._with_new_output.setdefault(execution, self._loop.time() + delay)
+        if execution.output.is_held:
+            self._with_held_output.setdefault(execution, self._loop.time() + _OUTPUT_EVENT_INTERVAL_SECONDS)
+        else:
+            self._with_held_output.pop(execution, None)
+            self._with_new_output[execution] = None
         if self._output_timer is None:
             self._output_timer = self._loop.call_later(_OUTPUT_EVENT_INTERVAL_SECONDS, self._report_new_output)
 
@@ -243,6 +248,7 @@ class ExecutionManager(ExecutionListener):
             output.spill()
             output.close()
         self._with_new_output.pop(execution, None)
+        self._with_held_output.pop(execution, None)
         inline = len(output.inline_data) == output.size
         data, problem = self._close_directory(execution) if execution.accepted.directory else ("", "")
         has_files = execution.accepted.process and self._files.exist(execution.id)
@@ -407,17 +413,16 @@ class ExecutionManager(ExecutionListener):
 
     def _report_new_output(self) -> None:
         now = self._loop.time()
-        due = [execution for execution, due_at in self._with_new_output.items() if due_at <= now]
-        in_files = [execution for execution in due if not execution.output.is_held]
-        held = [*islice((execution for execution in due if execution.output.is_held), _MAX_SPILLS_PER_INTERVAL)]
-        for execution in held:
-            execution.output.spill()
-            execution.output.close_segment()  # More calls may wait for their host than the runner has descriptors.
-        for execution in in_files + held:
-            del self._with_new_output[execution]
+        for execution, due_at in [*islice(self._with_held_output.items(), _MAX_SPILLS_PER_INTERVAL)]:
+            if due_at <= now:
+                execution.output.spill()
+                execution.output.close_segment()  # More calls may wait for their host than the runner has descriptors.
+                self.on_output(execution)
+        for execution in self._with_new_output:
             self._emit(OutputGrew(execution.key, execution.output.size))
+        self._with_new_output.clear()
         self._output_timer = None
-        if self._with_new_output:
+        if self._with_held_output:
             self._output_timer = self._loop.call_later(_OUTPUT_EVENT_INTERVAL_SECONDS, self._report_new_output)
 
     def _record(self, record: JournalRecord) -> None:
