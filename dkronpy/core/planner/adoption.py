@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Sequence
-from itertools import islice, pairwise
+from itertools import chain, islice, pairwise
 
 from msgspec.structs import replace
 
@@ -37,12 +37,28 @@ def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if not _adopt_unless_late(scheduler, step, name, now):
             return
         del scheduler.newly_edited[name]
-    # Edited jobs come before a sweep, because the cursor stands still until they are adopted.
-    for name in [*islice(scheduler.edited, step.max_changes), *islice(scheduler.backlogs, step.max_changes)]:
-        if not _catch_up(scheduler, step, name, now):
+    for name in _find_pressing_backlogs(scheduler, step.max_changes):
+        if not _catch_up(scheduler, step, name, now, is_pressing=True):
+            return
+    for name in [*islice(scheduler.backlogs, step.max_changes)]:
+        if not _catch_up(scheduler, step, name, now, is_pressing=False):
             return
     if scheduler.cursor.sweeps and not scheduler.backlogs:
         step.cursor = scheduler.cursor = replace(scheduler.cursor, sweeps=())
+
+
+def _find_pressing_backlogs(scheduler: SchedulerState, limit: int) -> list[str]:
+    """Return jobs that must catch up even if the cluster stays busy. Edited jobs come first, because the cursor stands
+    still until they are adopted. A job's triggers and queued runs also wait for its backlog."""
+    backlogs = scheduler.backlogs
+    preferred = scheduler.preferred_backlogs
+    while preferred and preferred[0] not in backlogs:
+        preferred.popleft()
+    if len(backlogs) == len(scheduler.edited):
+        return [*islice(scheduler.edited, limit)]
+    triggered = (name for name, _ in scheduler.new_triggers)
+    names = chain(scheduler.edited, triggered, preferred, scheduler.queue.to_check)
+    return [*islice(filter(backlogs.__contains__, names), limit)]
 
 
 def _adopt_unless_late(scheduler: SchedulerState, step: Step, name: str, now: TimeNs) -> bool:
@@ -62,21 +78,21 @@ def _adopt_unless_late(scheduler: SchedulerState, step: Step, name: str, now: Ti
     return step.has_room(3)
 
 
-def _catch_up(scheduler: SchedulerState, step: Step, name: str, now: TimeNs) -> bool:
+def _catch_up(scheduler: SchedulerState, step: Step, name: str, now: TimeNs, *, is_pressing: bool) -> bool:
     """Decide a job's past fires and adopt its edits. Return whether the step can go on with another job.
 
     The cluster's load sets the pace, because catching up must not flood the nodes."""
     load = scheduler.load
     while name in scheduler.backlogs and step.has_room(3):
         edits = scheduler.edits_to_adopt(name)
-        if load.busy and not (edits and load.has_room_for_edits):
+        if load.busy and not (is_pressing and load.has_backlog_turns):
             return False
         if not (spans := scheduler.backlog_spans(name, edits)):
             _adopt(scheduler, step, name, edits)
             break
         decisions = _decide_portion(scheduler, step, name, spans[0], edits, now)
-        if edits:
-            load.use_edit_turns(len(decisions))
+        if is_pressing:
+            load.use_backlog_turns(len(decisions))
         if was_slow_to_count(spans[0], decisions):
             return False
     return step.has_room(3)

@@ -197,7 +197,7 @@ class SchedulerState(JobDefinitions):
         has_events = inbox.ended or inbox.lost or inbox.archived or inbox.resend or inbox.cleared or inbox.purged
         # Requests may be waiting for an upcoming edit, whose time is included below.
         has_requests = (self.new_triggers or self.new_kills or self.new_reports) and not self.upcoming_edits
-        may_adopt = self.edited and (self.newly_edited or self.load.has_room_for_edits)
+        may_adopt = (self.edited or self.preferred_backlogs) and (self.newly_edited or self.load.has_backlog_turns)
         may_catch_up = may_adopt or ((self.backlogs or self.cursor.sweeps) and not self.load.busy)
         has_leftovers = self.ended_runs or may_catch_up or self.node_limits.unwritten
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused

@@ -41,17 +41,21 @@ MAX_QUEUED_TRIGGERS: Final = 100
 _REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 
 
+def run_id_for(scheduler: SchedulerState, decision: Decision) -> int:
+    """Return the id that the run of a decision gets if it is applied now."""
+    if decision.group is not None:
+        return decision.group
+    # An `@after` fire may predate the job. Its run must not be purged with those of a deleted job of this name.
+    return scheduler.unused_run_id(decision.job.name, max(decision.fire, decision.job.created))
+
+
 def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, now: TimeNs) -> None:
     """Start the run of a decision. If it overlaps with other runs, its concurrency groups are full or it has no node,
     queue the run or record why it doesn't start."""
     job = decision.job
-    group = decision.group
-    if group is None:
-        # An `@after` fire may predate the job. Its run must not be purged with those of a deleted job of this name.
-        group = scheduler.unused_run_id(job.name, max(decision.fire, job.created))
     template = Execution(
         job.name,
-        group,
+        run_id_for(scheduler, decision),
         trigger=decision.trigger,
         fire=decision.fire,
         decided=now,

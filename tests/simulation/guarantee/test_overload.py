@@ -43,7 +43,8 @@ def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load, "MIN_NODE_QUEUE_DISPATCHES", 2)
     monkeypatch.setattr(load, "NODE_HEADROOM_DISPATCHES", 40)
     monkeypatch.setattr(load, "MAX_PENDING_RESULTS", 30)
-    monkeypatch.setattr(load, "MAX_EDIT_TURNS", 3)
+    monkeypatch.setattr(load, "MAX_BACKLOG_TURNS", 3)
+    monkeypatch.setattr(load, "RESERVED_RUNS", 10)
 
 
 class SlowWorld(World):
@@ -186,6 +187,67 @@ def test_other_jobs_overtake_a_crowd_whatever_the_limit_is(bottleneck: Bottlenec
     assert {each.obstacle and each.obstacle.behind for each in late} == {bottleneck}
     explanation = explain_run([max(late, key=lambda each: each.delay or 0)], None, None, str)
     assert f"late, because the cluster was behind (its {bottleneck}" in explanation.details
+
+
+def with_hanging_runs(monkeypatch: pytest.MonkeyPatch, *, priority: int) -> SlowWorld:
+    """Return a cluster that one job has swamped with runs that don't end."""
+    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 4)
+    world = SlowWorld(1)
+    world.take_lead()
+    world.duration = 10**6 * SECOND
+    world.put(Job("hangs", 0, schedule="* * * * * *", priority=priority))
+    world.advance(45 * SECOND)
+    world.duration = MILLISECOND
+    return world
+
+
+def test_important_jobs_stay_on_time_while_hanging_runs_swamp_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = with_hanging_runs(monkeypatch, priority=0)
+    world.put(Job("x-urgent", 0, schedule="* * * * * *", notify=URGENT))
+    world.put(Job("x-important", 0, schedule="* * * * * *", priority=1))
+    world.advance(30 * SECOND)
+    assert len(world.delays("hangs")) == 20
+    assert len(world.delays("x-")) >= 58
+    assert max(world.delays("x-")) <= SECOND
+    host = Mock(metrics=Mock(leader_view=LeaderView(world.scheduler, Mock(), lambda: world.now)))
+    assert "Too many runs have not ended" in behind_faults(host)["behind"].text
+    end_hanging_runs(world)
+    check_all(world)
+
+
+def end_hanging_runs(world: SlowWorld) -> None:
+    for node in world.nodes.values():
+        node.running.update(dict.fromkeys(node.running, world.now))
+    world.finish()
+
+
+@pytest.mark.parametrize("downtime", [2, 40])
+def test_a_new_leader_of_a_swamped_cluster_starts_queued_and_manual_runs(monkeypatch, downtime: int) -> None:
+    """The cursor is so old that every job has a backlog, which must be decided before such runs start."""
+    world = with_hanging_runs(monkeypatch, priority=0)
+    job = Job("important", 0, schedule="* * * * * *", priority=1, catchup=Catchup(600 * SECOND))
+    world.put(replace(job, wait_for_target=600 * SECOND))
+    world.put(replace(job, name="ordinary", schedule="*/5 * * * * *", priority=0))
+    world.advance(40 * SECOND)
+    world.crash()
+    world.advance(downtime * SECOND)
+    world.drained.add("n1")
+    world.take_lead()
+    world.advance(SECOND)
+    world.drained.clear()
+    world.advance(15 * SECOND)
+    assert len(world.delays("important")) >= 55 + downtime
+    world.trigger("ordinary")
+    world.advance(5 * SECOND)
+    assert not world.store.triggers
+    assert len(world.delays("hangs")) == 20
+    end_hanging_runs(world)
+    for name, edits in world.store.edits.items():
+        check(world, name, edits)
+
+
+def test_the_runs_of_an_important_job_do_not_pile_up_without_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert len(with_hanging_runs(monkeypatch, priority=1).delays("hangs")) == 20 + load.RESERVED_RUNS
 
 
 def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:
@@ -399,6 +461,25 @@ def test_a_new_leader_does_not_flood_the_nodes_with_old_fires() -> None:
     world.take_lead()
     world.advance(5 * SECOND)
     assert world.most_runs < 100
+    world.finish()
+    check_all(world)
+
+
+def test_important_jobs_catch_up_first_after_an_outage() -> None:
+    world = SlowWorld(3)
+    world.take_lead()
+    job = Job("", 0, schedule="5 * * * * *", catchup=Catchup(600 * SECOND))
+    for number in range(100):
+        world.put(replace(job, name=f"job-{number}"))
+    world.put(replace(job, name="x-important", priority=1))
+    world.put(replace(job, name="x-urgent", notify=URGENT))
+    world.advance(SECOND)
+    world.crash()
+    world.advance(45 * SECOND)
+    world.starts["n1"] = 1
+    world.take_lead()
+    world.advance(SECOND)
+    assert [key[0] for key in world.nodes["n1"].starts][:2] == ["x-urgent", "x-important"]
     world.finish()
     check_all(world)
 
@@ -667,6 +748,25 @@ def test_every_fire_has_one_outcome_with_new_leaders_edits_pauses_chains_and_bac
     runs = Counter(each.job for each in world.history.values() if each.state is ExecutionState.SUCCESS)
     paused = sum(each.job == "child" and each.reason == Reason.PAUSED for each in world.history.values())
     assert runs["child"] + paused == runs["parent"]
+
+
+@pytest.mark.parametrize("seed", seeds(4, full=60))
+def test_every_fire_has_one_outcome_when_leaders_change_in_a_swamped_cluster(monkeypatch, seed: int) -> None:
+    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 2)
+    world = CrashingWorld(9000 + seed)
+    world.duration = 10**6 * SECOND
+    world.take_lead()
+    for job in mixed_jobs(world)[:10]:
+        world.put(job)
+    run(world, 3)
+    world.duration = MILLISECOND
+    for _ in range(3):
+        run(world, world.rng.randint(5, 40))
+        world.put(world.rng.choice(mixed_jobs(world)))
+        world.crash()
+        world.advance(world.rng.choice([0, 35]) * SECOND)
+    end_hanging_runs(world)
+    check_all(world)
 
 
 @pytest.mark.parametrize("seed", seeds(3, full=60))

@@ -20,8 +20,8 @@ from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.job_state import EarlyFires
 from dkronpy.core.model.runs.execution import Obstacle, Reason
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import apply_decision
-from dkronpy.core.planner.state.load import Bottleneck
+from dkronpy.core.planner.starting import apply_decision, run_id_for
+from dkronpy.core.planner.state.load import Bottleneck, Congestion
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires, unpack_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, next_fire
@@ -111,7 +111,7 @@ class _Turns:
             elif (fire := timeline.front(self._must_wait)) is None:
                 return self.held_by if self.is_sorted else None
             timeline.turns += 1
-            scheduler.load.add_edit_turn()
+            scheduler.load.add_backlog_turn()
             self._take_turn(fire)
             timeline.sort_due(self.now, 1, scheduler.is_urgent)  # The job's next fire may be due, too.
             if scheduler.load.is_overloaded and self._has_completed_second(fire):
@@ -128,10 +128,15 @@ class _Turns:
             return True
         load = self.scheduler.load
         congestion = load.busy if can_wait else load.swamped
-        if congestion.bottleneck is None and not (congestion.nodes and self._needs_any(job, congestion.nodes)):
+        if not self._is_affected(job, congestion):
+            return False
+        if not can_wait and load.has_reserve and (job.priority > 0 or self.scheduler.is_urgent(job)):
             return False
         self.held_by = congestion.bottleneck or Bottleneck.NODES
         return True
+
+    def _is_affected(self, job: Job, congestion: Congestion) -> bool:
+        return congestion.bottleneck is not None or (bool(congestion.nodes) and self._needs_any(job, congestion.nodes))
 
     def _needs_any(self, job: Job, nodes: set[str]) -> bool:
         """Return whether a run of the job would go to one of these nodes."""
@@ -162,6 +167,8 @@ class _Turns:
         if decisions[-1].reason is None:
             scheduler.timeline.note_run(name)
         for decision in decisions:
+            if self._is_affected(job, scheduler.load.swamped):
+                scheduler.load.use_reserve(name, run_id_for(scheduler, decision))
             apply_decision(scheduler, self.step, self._with_cause(decision), self.now)
 
     def _decide(self, job: Job, schedule: Schedule, fire: TimeNs) -> tuple[list[Decision], list[TimeNs]]:

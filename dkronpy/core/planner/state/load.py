@@ -28,13 +28,15 @@ MAX_PENDING_RESULTS: Final = 2000
 MAX_RUNS_IN_FLIGHT: Final = 20_000
 HEADROOM_FACTOR: Final = 5
 """At this multiple of these two limits, the cluster is swamped."""
+RESERVED_RUNS: Final = 1000
+"""How many runs of important jobs a swamped cluster takes at a time. Retries or hanging runs may have swamped it."""
 STALL_NS: Final = 5 * SECOND
 """A node or a leader that has got nothing done for this long is not busy, but has a fault."""
 POLL_INTERVAL_NS: Final = 30 * MILLISECOND
 """How often the leader looks for room while it holds fires or queued runs back."""
-MAX_EDIT_TURNS: Final = 100
-EDIT_TURNS_PER_SECOND: Final = 4
-"""`Load._edit_turns` grows at this rate, up to `MAX_EDIT_TURNS`."""
+MAX_BACKLOG_TURNS: Final = 100
+BACKLOG_TURNS_PER_SECOND: Final = 4
+"""`Load._backlog_turns` grows at this rate, up to `MAX_BACKLOG_TURNS`."""
 BEHIND_AFTER_NS: Final = SECOND
 OVERLOADED_AFTER_NS: Final = 5 * SECOND
 _AVERAGING_NS: Final = 10 * SECOND
@@ -74,22 +76,25 @@ class _NodeQueue:
 
 
 class Load:
-    """The load of the cluster. A *busy* part gets no fires that can wait, and a *swamped* part gets no fires at all."""
+    """The load of the cluster. A *busy* part gets no fires that can wait. A *swamped* part only gets fires of
+    urgent jobs and positive priorities, while the reserve for them lasts."""
 
     def __init__(self, inbox: Inbox, runs: RunTable) -> None:
         self._inbox = inbox
         self._runs = runs
         self.busy = Congestion()
         self.swamped = Congestion()
+        self._reserve_users: list[tuple[str, int]] = []
+        """The runs that use the reserve, until they are in the history."""
         self.since: TimeNs = 0
         """Since when every step has left due fires undecided, or 0."""
         self.held_by: Bottleneck | None = None
         """Why the last step left due fires undecided although it had room for them."""
         self._throttling_since: TimeNs = 0
         self._throttled_at: TimeNs = 0
-        self._edit_turns = 0.0
-        """How many late fires of edited jobs may be decided although the cluster is busy. Time adds turns, and so does
-        each fire that overtakes these jobs, so that an edit takes effect even if the cluster stays busy."""
+        self._backlog_turns = 0.0
+        """How many fires of pressing backlogs, such as those of edited jobs, may be decided although the cluster is
+        busy. Time adds turns, and so does each fire that overtakes them, so that they end even if it stays busy."""
         self._now: TimeNs = 0
         self._queues = defaultdict[str, _NodeQueue](_NodeQueue)
         self._history_backlog = 0
@@ -111,7 +116,7 @@ class Load:
         """Find the congested parts, before a step is planned."""
         elapsed = now - self._now
         self._now = now
-        self._edit_turns = min(self._edit_turns + EDIT_TURNS_PER_SECOND * elapsed / SECOND, MAX_EDIT_TURNS)
+        self._backlog_turns = min(self._backlog_turns + BACKLOG_TURNS_PER_SECOND * elapsed / SECOND, MAX_BACKLOG_TURNS)
         if not self.since or elapsed > STALL_NS:
             self.since = 0
             self._recent_busy_time = 0
@@ -122,6 +127,7 @@ class Load:
             self._recent_busy_time *= decay
             for bottleneck in self._recent_waits:
                 self._recent_waits[bottleneck] *= decay
+        self._reserve_users = [run for run in self._reserve_users if run in self._runs]
         self.busy = Congestion(self._find_excess(1))
         self.swamped = Congestion(self.busy.bottleneck and self._find_excess(HEADROOM_FACTOR))
         for node, queue in list(self._queues.items()):
@@ -158,6 +164,18 @@ class Load:
             queue.moved_at = self._now
         queue.keys.append(key)
         self._check_node(node, queue)
+
+    @property
+    def has_reserve(self) -> bool:
+        return len(self._reserve_users) < RESERVED_RUNS
+
+    def use_reserve(self, job: str, group: int) -> None:
+        self._reserve_users.append((job, group))
+
+    @property
+    def has_too_many_runs(self) -> bool:
+        """Whether the runs in flight are at their limit, or a little below it because some have just ended."""
+        return self._runs.in_flight_count >= 0.9 * MAX_RUNS_IN_FLIGHT
 
     def note_dequeued(self, node: str) -> None:
         """Note that the node's latest dispatch was a queued run."""
@@ -198,19 +216,19 @@ class Load:
         self.since = (self.since or self._now) if has_due_fires else 0
         self.held_by = held_by if has_due_fires else None
 
-    def add_edit_turn(self) -> None:
-        """Note that a due fire was decided, which may have overtaken edited jobs."""
-        self._edit_turns += 1
+    def add_backlog_turn(self) -> None:
+        """Note that a due fire was decided, which may have overtaken backlogs."""
+        self._backlog_turns += 1
 
-    def use_edit_turns(self, count: int) -> None:
-        """Note that this many late fires of an edited job were decided."""
+    def use_backlog_turns(self, count: int) -> None:
+        """Note that this many fires of a pressing backlog were decided."""
         if self.busy:
-            self._edit_turns -= count
+            self._backlog_turns -= count
 
     @property
-    def has_room_for_edits(self) -> bool:
-        """Whether late fires of edited jobs may be decided."""
-        return not self.busy or self._edit_turns >= 1
+    def has_backlog_turns(self) -> bool:
+        """Whether fires of pressing backlogs may be decided."""
+        return not self.busy or self._backlog_turns >= 1
 
     @property
     def next_look(self) -> TimeNs:

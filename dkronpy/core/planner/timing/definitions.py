@@ -5,8 +5,8 @@ adopts an edit, it must decide the job's backlog: its past fires that have no ou
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections import defaultdict, deque
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -62,6 +62,8 @@ class JobDefinitions:
         self.backlogs: dict[str, JobBacklog] = {}
         self.edited: dict[str, JobBacklog] = {}
         """Those of the `backlogs` that have edits."""
+        self.preferred_backlogs: deque[str] = deque()
+        """The jobs of the sweeps that catch up before the others, in order."""
         self.newly_edited: dict[str, None] = {}
         """The jobs whose newest edits the planner has yet to look at."""
         self.upcoming_edits: dict[str, deque[Edit]] = {}
@@ -265,11 +267,24 @@ class JobDefinitions:
             # The cursor (horizon, "") leaves the fires at the horizon itself to the timeline.
             sweep = Sweep(self.cursor.time, self.cursor.job, horizon - 1)
             self.cursor = replace(self.cursor, time=horizon, job="", sweeps=(*self.cursor.sweeps, sweep))
-        for job in self.jobs.values() if has_older_sweeps else overdue:
+        yield from self._create_backlogs(self.jobs.values() if has_older_sweeps else overdue)
+
+    def _create_backlogs(self, jobs: Iterable[Job]) -> Iterator[None]:
+        """Give the jobs with fires in the sweeps a backlog, and prefer important jobs. Before those come the jobs that
+        have stayed on time by overtaking the cursor, because they only need a note that their fires are decided."""
+        preferred = defaultdict[tuple[bool, bool, int], list[str]](list)
+        for job in jobs:
             self.backlogs[job.name] = JobBacklog(job, [])
-            if not self.backlog_spans(job.name, ()):
+            if spans := self.backlog_spans(job.name, ()):
+                is_late = spans[-1].already_decided is None
+                urgent = self.is_urgent(job)
+                if urgent or job.priority > 0 or not is_late:
+                    preferred[is_late, not urgent, -job.priority].append(job.name)
+            else:
                 del self.backlogs[job.name]
             yield
+        for rank in sorted(preferred):
+            self.preferred_backlogs += preferred[rank]
 
 
 def _split_at(time: TimeNs, parts: Sequence[tuple[Job, TimeNs, TimeNs]]) -> Iterator[tuple[Job, TimeNs, TimeNs]]:

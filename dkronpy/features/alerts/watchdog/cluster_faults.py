@@ -36,6 +36,10 @@ _CHANNEL_FAILURE_NOTE: Final = (
     "Until that is repaired, some people may not hear of jobs that fail. Messages that wait are sent within 5 minutes "
     "after the repair."
 )
+_TOO_MANY_RUNS_ADVICE: Final = (
+    "Too many runs have not ended yet, so more nodes may not help. Find them with dkron execution list --status "
+    "running, and check what they wait for."
+)
 _BOTTLENECK_ADVICE: Final = {
     Bottleneck.NODES: "Its nodes are the limit. Add nodes that the jobs' tags can pick, or run the jobs less often.",
     Bottleneck.LEADER: (
@@ -151,7 +155,8 @@ def behind_faults(host: FeatureHost) -> FaultsByAlarm:
     else:
         amount = f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."
     effect = "Urgent jobs and higher priorities go first. Other runs start late, or are recorded as missed."
-    details = f"{amount} {_BOTTLENECK_ADVICE[bottleneck]} {effect}"
+    is_full = bottleneck is Bottleneck.NODES and lead.scheduler.load.has_too_many_runs
+    details = f"{amount} {_TOO_MANY_RUNS_ADVICE if is_full else _BOTTLENECK_ADVICE[bottleneck]} {effect}"
     title = "The cluster is behind: more runs are due than it can start."
     return {BEHIND_ALARM: Fault(title, details, BEHIND_ALARM_DELAY_SECONDS, updates_alarm=True)}
 

@@ -29,6 +29,7 @@ def of_cluster(
     lead = SimpleNamespace(
         history_unavailable_seconds=lambda: history_away, bottleneck=bottleneck, throttling_seconds=0, lag_seconds=75
     )
+    lead.scheduler = SimpleNamespace(load=SimpleNamespace(has_too_many_runs=False))
     metrics = SimpleNamespace(leader_view=lead)
     host = fake_host(
         mirror=mirror,
