@@ -70,9 +70,9 @@ class ExecutionManager(ExecutionListener):
         self._with_directory: set[ExecutionKey] = set()
         """The executions whose directories must not be pruned, including those of earlier runners."""
         self._with_new_output: dict[LocalExecution, None] = {}
-        """The executions whose output in files the agent has yet to hear of."""
+        """The executions whose files have grown since the agent was last told."""
         self._with_held_output: dict[LocalExecution, float] = {}
-        """The executions whose output is only in memory, in the order of the times at which it may go to a file."""
+        """For each execution whose output is only in memory, when to write it to a file. The earliest comes first."""
         self._output_timer: asyncio.TimerHandle | None = None
         self._journaled_output_bytes = 0
         self.journals_output = True

@@ -54,7 +54,7 @@ def _find_pressing_backlogs(scheduler: SchedulerState, limit: int) -> list[str]:
     preferred = scheduler.preferred_backlogs
     while preferred and preferred[0] not in backlogs:
         preferred.popleft()
-    if len(backlogs) == len(scheduler.edited):
+    if len(backlogs) == len(scheduler.edited):  # No sweep is under way, so the queue needs no search.
         return [*islice(scheduler.edited, limit)]
     triggered = (name for name, _ in scheduler.new_triggers)
     names = chain(scheduler.edited, triggered, preferred, scheduler.queue.to_check)

@@ -81,7 +81,7 @@ class HttpJobClient:
     def _wait_for_descriptor(self, write: Callable[[bytes], None]) -> Awaitable[object]:
         if not self._free_calls.locked():
             return self._free_calls.acquire()
-        note = f"waiting for one of this node's {self._max_calls} calls in flight: raise its hard limit of open files"
+        note = f"waiting because this node has {self._max_calls} calls in flight: raise its hard limit on open files"
         return _wait_with_note(self._free_calls.acquire(), note, write)
 
     async def _load_sender(self) -> HttpSender:

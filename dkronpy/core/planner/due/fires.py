@@ -130,7 +130,7 @@ class _Turns:
         congestion = load.busy if can_wait else load.swamped
         if not self._is_affected(job, congestion):
             return False
-        if not can_wait and load.has_reserve and (job.priority > 0 or self.scheduler.is_urgent(job)):
+        if not can_wait and load.has_reserve and self.scheduler.is_important(job):
             return False
         self.held_by = congestion.bottleneck or Bottleneck.NODES
         return True

@@ -77,7 +77,7 @@ class _NodeQueue:
 
 class Load:
     """The load of the cluster. A *busy* part gets no fires that can wait. A *swamped* part only gets fires of
-    urgent jobs and positive priorities, while the reserve for them lasts."""
+    important jobs, which are urgent or have a positive priority, and only while their reserve lasts."""
 
     def __init__(self, inbox: Inbox, runs: RunTable) -> None:
         self._inbox = inbox
@@ -94,7 +94,7 @@ class Load:
         self._throttled_at: TimeNs = 0
         self._backlog_turns = 0.0
         """How many fires of pressing backlogs, such as those of edited jobs, may be decided although the cluster is
-        busy. Time adds turns, and so does each fire that overtakes them, so that they end even if it stays busy."""
+        busy. Time adds turns, and so does each fire that overtakes these backlogs, so they never starve."""
         self._now: TimeNs = 0
         self._queues = defaultdict[str, _NodeQueue](_NodeQueue)
         self._history_backlog = 0

@@ -63,7 +63,7 @@ class JobDefinitions:
         self.edited: dict[str, JobBacklog] = {}
         """Those of the `backlogs` that have edits."""
         self.preferred_backlogs: deque[str] = deque()
-        """The jobs of the sweeps that catch up before the others, in order."""
+        """The jobs that catch up first after downtime, in order."""
         self.newly_edited: dict[str, None] = {}
         """The jobs whose newest edits the planner has yet to look at."""
         self.upcoming_edits: dict[str, deque[Edit]] = {}
@@ -81,6 +81,9 @@ class JobDefinitions:
 
     def is_urgent(self, job: Job) -> bool:
         return is_urgent(job, self.current, self.dependents)
+
+    def is_important(self, job: Job) -> bool:
+        return job.priority > 0 or self.is_urgent(job)
 
     def has_unadopted_edit(self, name: str) -> bool:
         """Return whether an edit of the job applies now and waits for its adoption."""
@@ -277,9 +280,8 @@ class JobDefinitions:
             self.backlogs[job.name] = JobBacklog(job, [])
             if spans := self.backlog_spans(job.name, ()):
                 is_late = spans[-1].already_decided is None
-                urgent = self.is_urgent(job)
-                if urgent or job.priority > 0 or not is_late:
-                    preferred[is_late, not urgent, -job.priority].append(job.name)
+                if not is_late or self.is_important(job):
+                    preferred[is_late, not self.is_urgent(job), -job.priority].append(job.name)
             else:
                 del self.backlogs[job.name]
             yield

@@ -37,8 +37,8 @@ _CHANNEL_FAILURE_NOTE: Final = (
     "after the repair."
 )
 _TOO_MANY_RUNS_ADVICE: Final = (
-    "Too many runs have not ended yet, so more nodes may not help. Find them with dkron execution list --status "
-    "running, and check what they wait for."
+    "Too many runs have not ended yet, so more nodes may not help. List the runs with dkron execution list --status "
+    "running, and check what they are waiting for."
 )
 _BOTTLENECK_ADVICE: Final = {
     Bottleneck.NODES: "Its nodes are the limit. Add nodes that the jobs' tags can pick, or run the jobs less often.",
