@@ -207,6 +207,8 @@ class Leader:
                 self._history.add_inventory(node, inventory, now)
             scheduler.load.observe(self._history.backlog, thread_busy_time())
             step = plan(scheduler, now, self._committer.max_changes)
+            if scheduler.load.held_by:  # Holding fires back is a decision too, which the alarm `behind` reports.
+                self._last_decision_at = clock()
             if step is None:
                 wake_at = scheduler.wake_at(now)
                 wait = MAX_SLEEP_SECONDS if wake_at is None else max(wake_at - resources.now(), 0) / 1e9

@@ -17,6 +17,7 @@ from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
+from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS, BacklogSpan, decide_span, was_slow_to_count
 from dkronpy.core.planner.timing.definitions import JobBacklog
@@ -38,11 +39,17 @@ def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             return
         del scheduler.newly_edited[name]
     for name in _find_pressing_backlogs(scheduler, step.max_changes):
+        if not scheduler.load.has_backlog_turns:
+            break
         if not _catch_up(scheduler, step, name, now, is_pressing=True):
             return
     for name in [*islice(scheduler.backlogs, step.max_changes)]:
         if not _catch_up(scheduler, step, name, now, is_pressing=False):
             return
+        if name in scheduler.backlogs:
+            if _must_all_wait(scheduler):
+                return
+            scheduler.backlogs[name] = scheduler.backlogs.pop(name)  # The next step begins with other jobs.
     if scheduler.cursor.sweeps and not scheduler.backlogs:
         step.cursor = scheduler.cursor = replace(scheduler.cursor, sweeps=())
 
@@ -84,9 +91,9 @@ def _catch_up(scheduler: SchedulerState, step: Step, name: str, now: TimeNs, *, 
     The cluster's load sets the pace, because catching up must not flood the nodes."""
     load = scheduler.load
     while name in scheduler.backlogs and step.has_room(3):
+        if not (load.has_backlog_turns if is_pressing else _may_catch_up(scheduler, name, now)):
+            break
         edits = scheduler.edits_to_adopt(name)
-        if load.busy and not (is_pressing and load.has_backlog_turns):
-            return False
         if not (spans := scheduler.backlog_spans(name, edits)):
             _adopt(scheduler, step, name, edits)
             break
@@ -96,6 +103,23 @@ def _catch_up(scheduler: SchedulerState, step: Step, name: str, now: TimeNs, *, 
         if was_slow_to_count(spans[0], decisions):
             return False
     return step.has_room(3)
+
+
+def _may_catch_up(scheduler: SchedulerState, name: str, now: TimeNs) -> bool:
+    """Return whether the job's backlog adds no runs to a busy part of the cluster."""
+    busy = scheduler.load.busy
+    job = scheduler.known_job(name)
+    if job is None or not busy.affects(job, scheduler.candidates):
+        return True
+    edits = scheduler.backlogs[name].edits
+    end = max([sweep.to for sweep in scheduler.cursor.sweeps] + [edit.since for edit in edits], default=0)
+    return now - end > job.catchup.window and busy.waits_for_runs_to_end(job)
+
+
+def _must_all_wait(scheduler: SchedulerState) -> bool:
+    """Return whether it is pointless to search for other jobs that may catch up."""
+    busy = scheduler.load.busy
+    return busy.bottleneck in (Bottleneck.LEADER, Bottleneck.HISTORY) or busy.nodes.issuperset(scheduler.spools)
 
 
 def _decide_portion(

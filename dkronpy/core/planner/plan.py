@@ -25,7 +25,7 @@ from dkronpy.core.planner.queued import is_stopped_by_disabling, skip_queued_run
 from dkronpy.core.planner.reassign import reassign
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import dispatch_execution
-from dkronpy.core.planner.state.load import STALL_NS
+from dkronpy.core.planner.state.load import HEARTBEAT_INTERVAL_NS, STALL_NS
 from dkronpy.core.planner.step import MAX_STEP_BYTES, Step, max_step_bytes
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
 from dkronpy.core.planner.trials import plan_trials
@@ -87,9 +87,11 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     step.max_bytes = max_step_bytes(max_changes)
     start_due_fires(scheduler, step, now)
     scheduler.hold.finish(step)  # This is last, because it must see every changed job state.
-    if step.is_empty:
+    is_heartbeat_due = scheduler.load.held_by and now - scheduler.last_step_at >= HEARTBEAT_INTERVAL_NS
+    if step.is_empty and not is_heartbeat_due:
         # Large runs may have been left out, so an empty step doesn't yet mean that there is nothing to do.
         return plan(scheduler, now, max_changes) if small_runs_only else None
+    scheduler.last_step_at = now
     step.finalize()
     step.cursor = scheduler.cursor = replace(step.cursor or scheduler.cursor, commit=scheduler.cursor.commit + 1)
     return step

@@ -92,7 +92,7 @@ class SchedulerState(JobDefinitions):
         self.start_failures = StartFailures()
         self.queue = RunQueue(snapshot.group_limits)
         self.runs = RunTable(self.queue)
-        self.load = Load(self.inbox, self.runs)
+        self.load = Load(self.inbox, self.runs, self.jobs)
         self.triggers: dict[tuple[str, int], TriggerRecord] = dict(snapshot.triggers)
         self.new_triggers: deque[tuple[str, int]] = deque(sorted(snapshot.triggers, key=lambda key: key[1]))
         """Triggers that no plan has handled yet."""
@@ -130,6 +130,7 @@ class SchedulerState(JobDefinitions):
         """Like `purging`, for ephemeral jobs whose results can still be read, oldest first."""
         self.ephemeral_retention: DurationNs = DEFAULT_EPHEMERAL_RETENTION_NS
         """How long they can be read. The leader takes this from its settings."""
+        self.last_step_at = now
         self.last_step_was_full = False
         self.loading = self._load(snapshot, prepared or PreparedTimeline(), now)
         """Each iteration loads a few jobs, so that the caller can let other tasks run in between."""
@@ -199,16 +200,18 @@ class SchedulerState(JobDefinitions):
         has_requests = (self.new_triggers or self.new_kills or self.new_reports) and not self.upcoming_edits
         may_adopt = (self.edited or self.preferred_backlogs) and (self.newly_edited or self.load.has_backlog_turns)
         may_catch_up = may_adopt or ((self.backlogs or self.cursor.sweeps) and not self.load.busy)
-        has_leftovers = self.ended_runs or may_catch_up or self.node_limits.unwritten
+        # Requests and dependent jobs may also be waiting for a backlog, which a busy cluster polls for.
+        may_start = (has_requests or self.ended_runs) and not (self.backlogs and self.load.busy)
+        has_leftovers = may_catch_up or self.node_limits.unwritten
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
-        if has_events or has_requests or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
+        if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
         times = [*map(self.next_edit_time, self.upcoming_edits)]
         if (observer_time := self.observer.wake_at(now)) is not None:
             times.append(observer_time)
         timers = (self.later_triggers, self.runs.retries, self.external_run_checks, self.queue.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
-        if self.queue.throttled:
+        if self.queue.throttled or self.backlogs:
             times.append(now + POLL_INTERVAL_NS)
         if inbox.started:
             times.append(next(iter(inbox.started.values())).at + inbox.start_report_delay)

@@ -57,6 +57,22 @@ def test_scheduling_survives_a_library_cancelling_a_server_task(make_cluster: Ca
     assert verdict.missed == verdict.doubled == []
 
 
+def test_a_leader_that_holds_all_fires_back_stays_healthy(make_cluster: Callable[..., Cluster]) -> None:
+    cluster = make_cluster(servers=1)
+    [server] = cluster.servers
+    server.module = ["tests.support.faults.few_runs"]
+    cluster.start()
+    job = {"name": "hangs", "schedule": "@every 1s", "executor": "shell", "executor_config": {"command": "sleep 300"}}
+    server.call("POST", "/v1/jobs", job | {"catchup": {"window": 15}})
+
+    def has_missed() -> bool:
+        assert b"none has been decided" not in get(server, "/health")[2]
+        return any(execution["state"] == "missed" for execution in server.executions(""))
+
+    until(has_missed, 60, "a fire that was held back is recorded as missed")
+    assert get(server, "/health")[0] == 200
+
+
 def test_reads_are_answered_while_the_store_is_down(make_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
     (folder := tmp_path / "database").mkdir()
     with Postgres(folder) as database:

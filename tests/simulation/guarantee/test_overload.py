@@ -189,67 +189,6 @@ def test_other_jobs_overtake_a_crowd_whatever_the_limit_is(bottleneck: Bottlenec
     assert f"late, because the cluster was behind (its {bottleneck}" in explanation.details
 
 
-def with_hanging_runs(monkeypatch: pytest.MonkeyPatch, *, priority: int) -> SlowWorld:
-    """Return a cluster that one job has swamped with runs that don't end."""
-    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 4)
-    world = SlowWorld(1)
-    world.take_lead()
-    world.duration = 10**6 * SECOND
-    world.put(Job("hangs", 0, schedule="* * * * * *", priority=priority))
-    world.advance(45 * SECOND)
-    world.duration = MILLISECOND
-    return world
-
-
-def test_important_jobs_stay_on_time_while_hanging_runs_swamp_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
-    world = with_hanging_runs(monkeypatch, priority=0)
-    world.put(Job("x-urgent", 0, schedule="* * * * * *", notify=URGENT))
-    world.put(Job("x-important", 0, schedule="* * * * * *", priority=1))
-    world.advance(30 * SECOND)
-    assert len(world.delays("hangs")) == 20
-    assert len(world.delays("x-")) >= 58
-    assert max(world.delays("x-")) <= SECOND
-    host = Mock(metrics=Mock(leader_view=LeaderView(world.scheduler, Mock(), lambda: world.now)))
-    assert "Too many runs have not ended" in behind_faults(host)["behind"].text
-    end_hanging_runs(world)
-    check_all(world)
-
-
-def end_hanging_runs(world: SlowWorld) -> None:
-    for node in world.nodes.values():
-        node.running.update(dict.fromkeys(node.running, world.now))
-    world.finish()
-
-
-@pytest.mark.parametrize("downtime", [2, 40])
-def test_a_new_leader_of_a_swamped_cluster_starts_queued_and_manual_runs(monkeypatch, downtime: int) -> None:
-    """The cursor is so old that every job has a backlog, which must be decided before such runs start."""
-    world = with_hanging_runs(monkeypatch, priority=0)
-    job = Job("important", 0, schedule="* * * * * *", priority=1, catchup=Catchup(600 * SECOND))
-    world.put(replace(job, wait_for_target=600 * SECOND))
-    world.put(replace(job, name="ordinary", schedule="*/5 * * * * *", priority=0))
-    world.advance(40 * SECOND)
-    world.crash()
-    world.advance(downtime * SECOND)
-    world.drained.add("n1")
-    world.take_lead()
-    world.advance(SECOND)
-    world.drained.clear()
-    world.advance(15 * SECOND)
-    assert len(world.delays("important")) >= 55 + downtime
-    world.trigger("ordinary")
-    world.advance(5 * SECOND)
-    assert not world.store.triggers
-    assert len(world.delays("hangs")) == 20
-    end_hanging_runs(world)
-    for name, edits in world.store.edits.items():
-        check(world, name, edits)
-
-
-def test_the_runs_of_an_important_job_do_not_pile_up_without_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert len(with_hanging_runs(monkeypatch, priority=1).delays("hangs")) == 20 + load.RESERVED_RUNS
-
-
 def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:
     world = SlowWorld(2)
     world.starts["n1"] = 3
@@ -748,25 +687,6 @@ def test_every_fire_has_one_outcome_with_new_leaders_edits_pauses_chains_and_bac
     runs = Counter(each.job for each in world.history.values() if each.state is ExecutionState.SUCCESS)
     paused = sum(each.job == "child" and each.reason == Reason.PAUSED for each in world.history.values())
     assert runs["child"] + paused == runs["parent"]
-
-
-@pytest.mark.parametrize("seed", seeds(4, full=60))
-def test_every_fire_has_one_outcome_when_leaders_change_in_a_swamped_cluster(monkeypatch, seed: int) -> None:
-    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 2)
-    world = CrashingWorld(9000 + seed)
-    world.duration = 10**6 * SECOND
-    world.take_lead()
-    for job in mixed_jobs(world)[:10]:
-        world.put(job)
-    run(world, 3)
-    world.duration = MILLISECOND
-    for _ in range(3):
-        run(world, world.rng.randint(5, 40))
-        world.put(world.rng.choice(mixed_jobs(world)))
-        world.crash()
-        world.advance(world.rng.choice([0, 35]) * SECOND)
-    end_hanging_runs(world)
-    check_all(world)
 
 
 @pytest.mark.parametrize("seed", seeds(3, full=60))

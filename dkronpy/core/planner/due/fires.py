@@ -21,7 +21,7 @@ from dkronpy.core.model.job_state import EarlyFires
 from dkronpy.core.model.runs.execution import Obstacle, Reason
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision, run_id_for
-from dkronpy.core.planner.state.load import Bottleneck, Congestion
+from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires, unpack_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, next_fire
@@ -105,18 +105,30 @@ class _Turns:
         self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
         timeline.open_lanes()
         while timeline.waiting and self.step.has_room(3):
-            if timeline.turns >= OLDEST_FIRE_INTERVAL_TURNS and not self._must_wait(timeline.oldest().job, False):
-                timeline.turns = 0
-                fire = timeline.oldest()
-            elif (fire := timeline.front(self._must_wait)) is None:
+            fire = self._next_in_turn()
+            if fire is not None:
+                timeline.turns += 1
+                scheduler.load.add_backlog_turn()
+                self._take_turn(fire, may_run=True)
+            elif self._has_expired(fire := timeline.oldest()):
+                self._take_turn(fire, may_run=False)
+            else:
                 return self.held_by if self.is_sorted else None
-            timeline.turns += 1
-            scheduler.load.add_backlog_turn()
-            self._take_turn(fire)
             timeline.sort_due(self.now, 1, scheduler.is_urgent)  # The job's next fire may be due, too.
             if scheduler.load.is_overloaded and self._has_completed_second(fire):
                 break  # A rename waits for a step that ends with the last fire of its time.
         return None
+
+    def _next_in_turn(self) -> WaitingFire | None:
+        """Return the next fire that may run. Return None if all must wait, or if the turn goes to an expired fire."""
+        timeline = self.scheduler.timeline
+        if timeline.turns >= OLDEST_FIRE_INTERVAL_TURNS:
+            oldest = timeline.oldest()
+            may_run = not self._must_wait(oldest.job, False)
+            if may_run or self._has_expired(oldest):
+                timeline.turns = 0
+                return oldest if may_run else None
+        return timeline.front(self._must_wait, self.scheduler.load.busy.stuck_destination)
 
     def _has_completed_second(self, fire: WaitingFire) -> bool:
         cursor = self.scheduler.cursor
@@ -126,28 +138,26 @@ class _Turns:
     def _must_wait(self, job: Job, can_wait: bool) -> bool:
         if can_wait and not self.is_sorted:  # An urgent fire may be among the rest.
             return True
-        load = self.scheduler.load
+        scheduler = self.scheduler
+        load = scheduler.load
         congestion = load.busy if can_wait else load.swamped
-        if not self._is_affected(job, congestion):
+        if not congestion.affects(job, scheduler.candidates):
             return False
-        if not can_wait and load.has_reserve and self.scheduler.is_important(job):
+        if not can_wait and scheduler.is_important(job) and load.has_reserve(job, is_urgent=scheduler.is_urgent(job)):
             return False
         self.held_by = congestion.bottleneck or Bottleneck.NODES
         return True
 
-    def _is_affected(self, job: Job, congestion: Congestion) -> bool:
-        return congestion.bottleneck is not None or (bool(congestion.nodes) and self._needs_any(job, congestion.nodes))
-
-    def _needs_any(self, job: Job, nodes: set[str]) -> bool:
-        """Return whether a run of the job would go to one of these nodes."""
-        try:
-            matches = self.scheduler.candidates.for_job(job)
-        except ValueError:  # The tags are invalid: see `find_nodes`.
+    def _has_expired(self, waiting: WaitingFire) -> bool:
+        """Return whether the fire has become too late while it waited for other runs to end. It needs no run then, and
+        further waiting would hide the miss and keep the cursor from moving."""
+        scheduler = self.scheduler
+        (fire, _), job, schedule, _ = waiting
+        if self.now - fire <= job.catchup.window or not scheduler.load.busy.waits_for_runs_to_end(job):
             return False
-        spare = max(len(matches.in_session) - matches.limit, 0)
-        return len(nodes.intersection(matches.in_session)) > spare
+        return scheduler.exclusions.decide(job, schedule, fire, self.now, scheduler.pause).reason is not None
 
-    def _take_turn(self, waiting: WaitingFire) -> None:
+    def _take_turn(self, waiting: WaitingFire, *, may_run: bool) -> None:
         scheduler = self.scheduler
         (fire, name), job, schedule, _ = waiting
         is_oldest = not self.is_adopting and scheduler.timeline.peek() == waiting.position
@@ -157,6 +167,8 @@ class _Turns:
             scheduler.timeline.put(job, schedule, fire)
             return
         decisions, fires = self._decide(job, schedule, fire)
+        if not may_run and decisions[-1].reason is None:
+            del decisions[-1], fires[-1]
         scheduler.timeline.put(job, schedule, fires[-1])
         if ahead := fires[1:] if is_oldest else fires:
             self._remember(name, ahead)
@@ -167,8 +179,8 @@ class _Turns:
         if decisions[-1].reason is None:
             scheduler.timeline.note_run(name)
         for decision in decisions:
-            if self._is_affected(job, scheduler.load.swamped):
-                scheduler.load.use_reserve(name, run_id_for(scheduler, decision))
+            if may_run and scheduler.load.swamped.affects(job, scheduler.candidates):
+                scheduler.load.use_reserve(job, run_id_for(scheduler, decision), is_urgent=scheduler.is_urgent(job))
             apply_decision(scheduler, self.step, self._with_cause(decision), self.now)
 
     def _decide(self, job: Job, schedule: Schedule, fire: TimeNs) -> tuple[list[Decision], list[TimeNs]]:

@@ -8,12 +8,16 @@ from __future__ import annotations
 import math
 from bisect import bisect_left
 from collections import defaultdict, deque
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.planner.placement.targeting import CandidateNodes
+from dkronpy.core.planner.state.destinations import count_stuck_runs, destination_of
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.values.units import MILLISECOND, SECOND, DurationNs, TimeNs
@@ -28,12 +32,19 @@ MAX_PENDING_RESULTS: Final = 2000
 MAX_RUNS_IN_FLIGHT: Final = 20_000
 HEADROOM_FACTOR: Final = 5
 """At this multiple of these two limits, the cluster is swamped."""
+STUCK_HEADROOM_FACTOR: Final = 2
+"""Stuck destinations are swamped at this lower multiple of `MAX_RUNS_IN_FLIGHT`, which leaves room for other jobs."""
+EXEMPT_RUNS_FACTOR: Final = 3
+"""Up to this multiple of `MAX_RUNS_IN_FLIGHT`, the runs of stuck destinations don't make the whole cluster busy."""
+STUCK_CHECK_INTERVAL_NS: Final = 2 * SECOND
 RESERVED_RUNS: Final = 1000
-"""How many runs of important jobs a swamped cluster takes at a time. Retries or hanging runs may have swamped it."""
+"""How many runs each reserve for important jobs holds at a time."""
 STALL_NS: Final = 5 * SECOND
 """A node or a leader that has got nothing done for this long is not busy, but has a fault."""
 POLL_INTERVAL_NS: Final = 30 * MILLISECOND
 """How often the leader looks for room while it holds fires or queued runs back."""
+HEARTBEAT_INTERVAL_NS: Final = 20 * SECOND
+"""A leader that holds fires back commits at least this often, or the servers would report that it has stalled."""
 MAX_BACKLOG_TURNS: Final = 100
 BACKLOG_TURNS_PER_SECOND: Final = 4
 """`Load._backlog_turns` grows at this rate, up to `MAX_BACKLOG_TURNS`."""
@@ -54,13 +65,37 @@ class Bottleneck(StrEnum):
 
 @dataclass(slots=True)
 class Congestion:
-    """The parts of the cluster that have too much work: all of it because of a `bottleneck`, or some `nodes`."""
+    """The parts of the cluster that have too much work: all of it because of a `bottleneck`, or some `nodes`, or the
+    `destinations` that are stuck."""
 
     bottleneck: Bottleneck | None = None
     nodes: set[str] = field(default_factory=set[str])
+    destinations: frozenset[str] = frozenset()
 
     def __bool__(self) -> bool:
-        return self.bottleneck is not None or bool(self.nodes)
+        return self.bottleneck is not None or bool(self.nodes or self.destinations)
+
+    def affects(self, job: Job, candidates: CandidateNodes) -> bool:
+        """Return whether a run of the job would add to the congestion."""
+        if self.bottleneck is not None or self.stuck_destination(job):
+            return True
+        if not self.nodes:
+            return False
+        try:
+            matches = candidates.for_job(job)
+        except ValueError:  # The tags are invalid: see `find_nodes`.
+            return False
+        spare = max(len(matches.in_session) - matches.limit, 0)
+        return len(self.nodes.intersection(matches.in_session)) > spare
+
+    def stuck_destination(self, job: Job) -> str:
+        """Return the job's destination if it is stuck, or else an empty string."""
+        destination = destination_of(job) if self.destinations else ""
+        return destination if destination in self.destinations else ""
+
+    def waits_for_runs_to_end(self, job: Job) -> bool:
+        """Return whether unfinished runs hold the job back. That may last for hours while the leader is idle."""
+        return self.bottleneck is Bottleneck.NODES if self.bottleneck else bool(self.stuck_destination(job))
 
 
 @dataclass(slots=True)
@@ -79,13 +114,16 @@ class Load:
     """The load of the cluster. A *busy* part gets no fires that can wait. A *swamped* part only gets fires of
     important jobs, which are urgent or have a positive priority, and only while their reserve lasts."""
 
-    def __init__(self, inbox: Inbox, runs: RunTable) -> None:
+    def __init__(self, inbox: Inbox, runs: RunTable, jobs: Mapping[str, Job]) -> None:
         self._inbox = inbox
         self._runs = runs
+        self._jobs = jobs
         self.busy = Congestion()
         self.swamped = Congestion()
-        self._reserve_users: list[tuple[str, int]] = []
-        """The runs that use the reserve, until they are in the history."""
+        self._reserves = defaultdict[tuple[bool, bool], list[tuple[str, int]]](list)
+        """The runs that use each reserve, until they are in the history."""
+        self._stuck_runs: dict[str, int] = {}
+        self._stuck_checked_at: TimeNs = 0
         self.since: TimeNs = 0
         """Since when every step has left due fires undecided, or 0."""
         self.held_by: Bottleneck | None = None
@@ -127,9 +165,9 @@ class Load:
             self._recent_busy_time *= decay
             for bottleneck in self._recent_waits:
                 self._recent_waits[bottleneck] *= decay
-        self._reserve_users = [run for run in self._reserve_users if run in self._runs]
-        self.busy = Congestion(self._find_excess(1))
-        self.swamped = Congestion(self.busy.bottleneck and self._find_excess(HEADROOM_FACTOR))
+        for reserve in self._reserves.values():
+            reserve[:] = [run for run in reserve if run in self._runs]
+        self._check_totals(now)
         for node, queue in list(self._queues.items()):
             # A node starts its dispatches in order, so a start that hangs is dropped once later ones have passed it.
             started = bisect_left(queue.keys, True, key=self._awaits_start)
@@ -143,12 +181,27 @@ class Load:
                 continue
             self._check_node(node, queue)
 
-    def _find_excess(self, factor: int) -> Bottleneck | None:
+    def _check_totals(self, now: TimeNs) -> None:
+        """Find the congestion that unfinished runs and pending results cause."""
+        in_flight = self._runs.in_flight_count
+        is_full = in_flight >= MAX_RUNS_IN_FLIGHT
+        if is_full and now - self._stuck_checked_at >= STUCK_CHECK_INTERVAL_NS:
+            self._stuck_runs = count_stuck_runs(self._runs, self._jobs, now)
+            self._stuck_checked_at = now
+        exempt = min(sum(self._stuck_runs.values()), EXEMPT_RUNS_FACTOR * MAX_RUNS_IN_FLIGHT)
+        self.busy = Congestion(self._find_excess(1, in_flight - exempt))
+        self.swamped = Congestion(self.busy.bottleneck and self._find_excess(HEADROOM_FACTOR, in_flight))
+        if is_full:
+            self.busy.destinations = frozenset(self._stuck_runs)
+        if in_flight >= STUCK_HEADROOM_FACTOR * MAX_RUNS_IN_FLIGHT:
+            self.swamped.destinations = self.busy.destinations
+
+    def _find_excess(self, factor: int, runs_in_flight: int) -> Bottleneck | None:
         if len(self._inbox.ended) + len(self._inbox.archived) >= factor * MAX_PENDING_RESULTS:
             return Bottleneck.LEADER
         if self._history_backlog - self._outage_backlog >= factor * MAX_PENDING_RESULTS:
             return Bottleneck.HISTORY
-        if self._runs.in_flight_count >= factor * MAX_RUNS_IN_FLIGHT:
+        if runs_in_flight >= factor * MAX_RUNS_IN_FLIGHT:
             return Bottleneck.NODES
         return None
 
@@ -165,12 +218,15 @@ class Load:
         queue.keys.append(key)
         self._check_node(node, queue)
 
-    @property
-    def has_reserve(self) -> bool:
-        return len(self._reserve_users) < RESERVED_RUNS
+    def has_reserve(self, job: Job, *, is_urgent: bool) -> bool:
+        return len(self._reserve_of(job, is_urgent)) < RESERVED_RUNS
 
-    def use_reserve(self, job: str, group: int) -> None:
-        self._reserve_users.append((job, group))
+    def use_reserve(self, job: Job, group: int, *, is_urgent: bool) -> None:
+        self._reserve_of(job, is_urgent).append((job.name, group))
+
+    def _reserve_of(self, job: Job, is_urgent: bool) -> list[tuple[str, int]]:
+        """The reserves are separate, so that a job that hangs or is less important can't use up that of the others."""
+        return self._reserves[is_urgent, bool(self.busy.stuck_destination(job))]
 
     @property
     def has_too_many_runs(self) -> bool:

@@ -36,7 +36,9 @@ _Stored = TypeVar("_Stored")
 # ---- Early fires, which are decided although they lie ahead of the cursor: the leader's clock was ahead, or they have
 # overtaken other fires while the cluster was behind.
 #
-# They are stored packed: a day of a job that runs every second takes about a hundred bytes.
+# They are stored packed: a day of a job that runs every second takes about a kilobyte.
+
+_MAX_SHORT_PACK_BYTES: Final = 100
 
 
 def pack_fires(fires: Iterable[TimeNs]) -> bytes:
@@ -46,11 +48,19 @@ def pack_fires(fires: Iterable[TimeNs]) -> bytes:
     return zlib.compress(struct.pack(f"<{len(gaps)}q", *gaps), 9) if gaps else b""
 
 
-@functools.lru_cache(maxsize=1024)
 def unpack_fires(packed: bytes) -> Sequence[TimeNs]:
     """Return the times, oldest first."""
+    return _unpack_short(packed) if len(packed) <= _MAX_SHORT_PACK_BYTES else _unpack_long(packed)
+
+
+def _unpack(packed: bytes) -> Sequence[TimeNs]:
     data = zlib.decompress(packed) if packed else b""
     return array("q", accumulate(struct.unpack(f"<{len(data) // 8}q", data)))
+
+
+_unpack_short: Final = functools.lru_cache(maxsize=1024)(_unpack)
+# While the cursor waits for hours, each fire leaves a longer list behind, and a day's list may take 700 kB.
+_unpack_long: Final = functools.lru_cache(maxsize=64)(_unpack)
 
 
 def early_fires(state: JobState) -> Sequence[TimeNs]:

@@ -16,6 +16,7 @@ MIN_CROWD_JOBS: Final = 200
 """When this many jobs with the same schedule and priority wait, further ones are a crowd, which others overtake."""
 MIN_WINDOW_TO_WAIT_NS: Final = 10 * SECOND
 """A job with a shorter catch-up window is not held back in a crowd, because that alone could make it miss its fire."""
+MAX_MOVED_FIRES_PER_STEP: Final = 5000
 RUNS_AFTER_MISS: Final = 8
 """A job that has lost fires goes first for up to this many runs. So jobs take turns, and need few records."""
 
@@ -28,6 +29,8 @@ class Lane(NamedTuple):
     """Whether the fires are held back while the cluster is busy. Others only wait while it is swamped."""
     tags: tuple[tuple[str, str], ...]
     """Jobs for other nodes have their own lanes, so that they don't wait for a slow node."""
+    destination: str = ""
+    """Jobs only get a lane for their destination once it is stuck, because every lane makes each step slower."""
 
 
 class WaitingFire(NamedTuple):
@@ -56,6 +59,7 @@ class LanedTimeline(FireTimeline):
         self._claims: dict[str, int] = {}
         """The jobs that go first because they have lost fires. The highest claim wins."""
         self._parents_sorted_until: TimeNs = 0
+        self._moves_left = 0
 
     def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
         if self.waiting:
@@ -107,10 +111,13 @@ class LanedTimeline(FireTimeline):
         lane = Lane(rank, in_crowd and may_be_late, tuple(job.tags.items()))
         self.waiting[job.name] = WaitingFire(position, job, schedule, kind)
         heapq.heappush(self._by_time, position)
+        self._push(lane, position)
+
+    def _push(self, lane: Lane, position: Position) -> None:
         positions = self._lanes.setdefault(lane, [])
         heapq.heappush(positions, position)
         if positions[0] is position:
-            heapq.heappush(self._fronts, (rank, position, lane))
+            heapq.heappush(self._fronts, (lane.rank, position, lane))
 
     def _leave_lane(self, name: str) -> None:
         if (fire := self.waiting.pop(name, None)) is None:
@@ -131,21 +138,27 @@ class LanedTimeline(FireTimeline):
 
     def open_lanes(self) -> None:
         """Open the lanes that `front` has closed."""
+        self._moves_left = MAX_MOVED_FIRES_PER_STEP
         self._lanes = {lane: positions for lane, positions in self._lanes.items() if self._first(positions)}
         self._fronts = sorted((lane.rank, positions[0], lane) for lane, positions in self._lanes.items())
 
-    def front(self, must_wait: Callable[[Job, bool], bool]) -> WaitingFire | None:
+    def front(self, must_wait: Callable[[Job, bool], bool], stuck_at: Callable[[Job], str]) -> WaitingFire | None:
         """Return the fire whose turn it is, and close the lanes before it, whose first fires `must_wait`. That function
-        gets the job and `Lane.can_wait`. The fire stays in its lane until the job is `put` again."""
+        gets the job and `Lane.can_wait`. The fire stays in its lane until the job is `put` again.
+
+        If `stuck_at` returns a destination for a fire that must wait, the fire moves out of the others' way."""
         while self._fronts:
             rank, position, lane = self._fronts[0]
             fire = self._first(self._lanes[lane])
             if fire is not None and fire.position is not position:
                 heapq.heapreplace(self._fronts, (rank, fire.position, lane))
-            elif fire is None or must_wait(fire.job, lane.can_wait):
-                heapq.heappop(self._fronts)
-            else:
+            elif fire is not None and not must_wait(fire.job, lane.can_wait):
                 return fire
+            elif fire is not None and self._moves_left and not lane.destination and (destination := stuck_at(fire.job)):
+                self._moves_left -= 1
+                self._push(lane._replace(destination=destination), heapq.heappop(self._lanes[lane]))
+            else:
+                heapq.heappop(self._fronts)
         return None
 
     def _first(self, positions: list[Position]) -> WaitingFire | None:

@@ -1,0 +1,12 @@
+"""`python -m tests.support.faults.few_runs agent ...` runs a server that a single unfinished run swamps."""
+
+from __future__ import annotations
+
+import sys
+
+from dkronpy.cli.main import main
+from dkronpy.core.planner.state import load
+
+if __name__ == "__main__":
+    load.MAX_RUNS_IN_FLIGHT = load.HEADROOM_FACTOR = 1
+    sys.exit(main())
