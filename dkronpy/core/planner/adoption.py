@@ -225,8 +225,7 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
         scheduler.purging[name] = until
     while scheduler.purge_times and scheduler.purge_times[0][0] <= now:
         _, name = heapq.heappop(scheduler.purge_times)
-        if name in postponed:
-            scheduler.purging[name] = postponed.pop(name)
+        scheduler.resume_purge(name)
     for name, until in list(scheduler.purging.items()):
         state = scheduler.state(name)
         last_fire = max((fires[-1] for fires in (state.settled, early_fires(state)) if fires), default=None)
@@ -241,7 +240,9 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
             continue
         if all(min(run.group, run.decided_at) > until for run in scheduler.runs.of_job(name)):
             step.purge.append((name, until))
-            del scheduler.purging[name]
+        else:
+            postponed[name] = until
+        del scheduler.purging[name]
     while scheduler.inbox.purged and step.has_room(1):
         name = scheduler.inbox.purged.popleft()
         state = scheduler.states.get(name)

@@ -25,6 +25,7 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
     """Remove a run that is no longer needed. An ephemeral job that has succeeded is only deleted now, because the
     reports about its run need its definition."""
     scheduler.runs.remove_run(run.job, run.group)
+    scheduler.resume_purge(run.job)
     step.drop_run(run.job, run.group)
     job = scheduler.jobs.get(run.job)
     if job is not None and job.ephemeral and run.succeeded:

@@ -124,7 +124,8 @@ class SchedulerState(JobDefinitions):
         self.purging: dict[str, TimeNs] = {}
         """Deleted jobs, with the time up to which their history is deleted once no such run is left in the store."""
         self.postponed_purges: dict[str, TimeNs] = {}
-        """Like `purging`, for jobs that wait for a time in the heap `purge_times`. Steps don't have to check these."""
+        """Like `purging`, for jobs that wait for a time in the heap `purge_times`, or for a run to leave the store.
+        Steps don't have to check these."""
         self.purge_times: list[tuple[TimeNs, str]] = []
         self.kept_results: OrderedDict[str, TimeNs] = OrderedDict()
         """Like `purging`, for ephemeral jobs whose results can still be read, oldest first."""
@@ -332,6 +333,11 @@ class SchedulerState(JobDefinitions):
             purges.pop(name, None)
         is_kept = state.kept and not state.trial and name not in self.jobs
         (self.kept_results if is_kept else self.purging)[name] = state.purge
+
+    def resume_purge(self, name: str) -> None:
+        """Check the job's purge again if it was postponed."""
+        if name in self.postponed_purges:
+            self.purging[name] = self.postponed_purges.pop(name)
 
     def finished_ephemeral_jobs(self) -> list[str]:
         """Return the ephemeral jobs that have succeeded and whose run has left the store."""

@@ -226,6 +226,22 @@ def test_the_backlogs_of_a_dead_host_expire_so_that_edits_and_renames_go_on(worl
     check_all(world)
 
 
+def test_deleted_jobs_whose_runs_hang_cost_other_steps_nothing(world, monkeypatch) -> None:
+    world.add_calls("dead", 5)
+    world.advance(5 * SECOND)
+    for name in [*world.store.jobs]:
+        world.delete(name)
+    world.add_calls("healthy", 1)
+    world.advance(65 * SECOND)
+    looked_up = Mock(wraps=world.scheduler.state)
+    monkeypatch.setattr(world.scheduler, "state", looked_up)
+    world.advance(5 * SECOND)
+    assert {call.args[0] for call in looked_up.call_args_list} == {"healthy-00"}
+    assert len(world.store.states) == 6
+    end_hanging_runs(world)
+    assert [*world.store.states] == ["healthy-00"]
+
+
 @pytest.mark.parametrize("seed", seeds(2, full=40))
 def test_every_fire_has_one_outcome_with_a_dead_host_edits_pauses_and_new_leaders(world, seed) -> None:
     rng = world.rng
