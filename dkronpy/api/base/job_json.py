@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.responses import encode
+from dkronpy.api.base.responses import encode, join_array
 from dkronpy.api.base.schemas import describe_job
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
@@ -154,11 +154,9 @@ class JobJsonCache:
     async def array(self, jobs: Sequence[Versioned[Job]], visibility: Visibility | None = None) -> bytes:
         """Return a JSON array of the jobs. With a `visibility`, it only names other jobs that are visible."""
         await self._mirror.compiler.compile_pending(stored.value for stored in jobs)
-        bodies: list[bytes] = []
-        async for stored in cooperatively(jobs):
-            hidden: Set[str] = frozenset() if visibility is None else visibility.hidden_relatives(stored.value.name)
-            bodies.append(self.body(stored, hidden))
-        return b"[" + b",".join(bodies) + b"]"
+        if visibility is None:
+            return await join_array(map(self.body, jobs))
+        return await join_array(self.body(stored, visibility.hidden_relatives(stored.value.name)) for stored in jobs)
 
     async def all(self, visibility: Visibility) -> bytes:
         """Return a JSON array of all jobs that are visible, sorted by name."""

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from http import HTTPStatus
+from io import BytesIO
 from typing import Annotated, Any, Final, Generic, TypeVar
 
 import msgspec
@@ -16,11 +17,14 @@ from dkronpy.storage.catalog.writers.external_runs import PingNotFoundError
 from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError
 from dkronpy.storage.history.contract import HistoryError, HistoryFullError, HistoryRejectedError
 from dkronpy.storage.store.contract import CommitTooLargeError, OutcomeUnknownError, StoreError, StoreFullError
+from dkronpy.util.time_slices import cooperatively
 
 # ---- JSON responses. `?pretty` indents them by four spaces.
 
 encode: Final = msgspec.json.Encoder().encode
 _JSON_HEADERS: Final = {"Content-Type": "application/json; charset=utf-8"}
+_MAX_SINGLE_WRITE_BYTES: Final = 1 << 22
+"""A larger body is sent in pieces, because aiohttp would block the event loop while it copies it."""
 _Value = TypeVar("_Value")
 FieldErrors = Sequence[tuple[str, str]]
 _Headers = Mapping[str, str] | None
@@ -47,7 +51,26 @@ def respond_bytes(request: Request, body: bytes, status: int = 200, headers: _He
     if "?" in request.raw_path and "pretty" in request.query:
         body = msgspec.json.format(body, indent=4)
     headers = _JSON_HEADERS if headers is None else {**_JSON_HEADERS, **headers}
-    return JsonResponse(body=body, status=status, headers=headers)
+    if len(body) <= _MAX_SINGLE_WRITE_BYTES:
+        return JsonResponse(body=body, status=status, headers=headers)
+    return JsonResponse(body=_split(body), status=status, headers={**headers, "Content-Length": str(len(body))})
+
+
+async def _split(body: bytes) -> AsyncIterator[bytes]:
+    async for start in cooperatively(range(0, len(body), _MAX_SINGLE_WRITE_BYTES)):
+        yield body[start : start + _MAX_SINGLE_WRITE_BYTES]
+
+
+async def join_array(encoded_items: Iterable[bytes]) -> bytes:
+    """Return a JSON array of the items. Other tasks run meanwhile, because a leader that blocks is replaced."""
+    array = BytesIO()
+    array.write(b"[")
+    separator = b""
+    async for item in cooperatively(encoded_items):
+        array.writelines((separator, item))
+        separator = b","
+    array.write(b"]")
+    return array.getvalue()
 
 
 # ---- Errors as RFC 9457 problem documents: {type, title, status, detail, errors: [{field, message}]}.

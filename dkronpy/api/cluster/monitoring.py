@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from io import BytesIO
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -168,14 +169,19 @@ class MetricsRoutes(Resource, tag="cluster"):
             lead = self._metrics.leader_view if self._jobs else None
             begun = time.perf_counter()
             families = [each for each in self._metrics.registry.collect() if self._jobs or not _has_job_label(each)]
-            rows = None if lead is None else (lead.rows(self._metrics.max_jobs), lead.running())
+            rows = () if lead is None else await lead.rows(self._metrics.max_jobs)
+            running = () if lead is None else [*lead.scheduler.runs.dispatched()]
 
-            def format_metrics() -> bytes:
-                texts = [generate_latest(_FixedCollector(families)).decode()]
-                if rows is not None:
-                    texts.extend(self._metrics.job_renderer.render(*rows))
-                    texts.append(self._metrics.job_renderer.render_exporter_metrics(time.perf_counter() - begun))
-                return "".join(texts).encode()  # more than 200 MB with 100,000 jobs, so copy it only once
+            def format_metrics() -> BytesIO:
+                # 100,000 jobs take 200 MB. Joining that in one call would block the event loop even from a thread.
+                text = BytesIO()
+                text.write(generate_latest(_FixedCollector(families)))
+                if lead is not None:
+                    renderer = self._metrics.job_renderer
+                    text.writelines(part.encode() for part in renderer.render(rows, running))
+                    text.write(renderer.render_exporter_metrics(time.perf_counter() - begun).encode())
+                text.seek(0)
+                return text
 
             body = await asyncio.to_thread(format_metrics)
         return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE_LATEST})

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import heapq
 import re
 from collections import Counter
@@ -43,10 +42,11 @@ _GROUPINGS: Final[Mapping[str, FolderFunction]] = {
 }
 
 
-def folders_by(by: str, names: Iterable[str]) -> FolderFunction:
+async def folders_by(by: str, names: Iterable[str]) -> FolderFunction:
     """Return the function that gives a job's folders. `names` has the names of all jobs. Raises HttpError 400."""
     if by == "name":
-        shared = {prefix for prefix, count in Counter(map(_prefix, names)).items() if count > 1 and prefix}
+        counts = await _count(map(_prefix, [*names]))
+        shared = {prefix for prefix, count in counts.items() if count > 1 and prefix}
         return lambda job: (prefix,) if (prefix := _prefix(job.name)) in shared else ()
     if (sorter := _GROUPINGS.get(by)) is not None:
         return sorter
@@ -58,6 +58,13 @@ def folders_by(by: str, names: Iterable[str]) -> FolderFunction:
 
 def _prefix(name: str) -> str:
     return _SEPARATOR_PATTERN.split(name, maxsplit=1)[0]
+
+
+async def _count(names: Iterable[str]) -> Counter[str]:
+    counts = Counter[str]()
+    async for name in cooperatively(names):
+        counts[name] += 1
+    return counts
 
 
 # ---- Selects jobs by the filters of a query, for `/v1/jobs` and `/v1/folders`.
@@ -177,17 +184,16 @@ class JobSearchRoutes(ContextResource, tag="jobs"):
         by: How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`,
             `tag`, `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.
         200: For each `by`, the folders sorted by name. The last one is "", for jobs that are in none."""
-        sorters = {grouping: folders_by(grouping, self._visibility_of(request).jobs) for grouping in by}
+        sorters = {grouping: await folders_by(grouping, self._visibility_of(request).jobs) for grouping in by}
         jobs = [stored.value for stored in await filters().select(request, self._context)]
         sees = self._visibility_of(request).sees
-        broken = [job for job in jobs if job.name in self._mirror.outages]
-        others = (job for job in jobs if job.name not in self._mirror.outages)
-        blocked = [job for job in others if any(map(sees, find_blocking_ancestors(self._mirror, job)))]
+        broken = [job async for job in cooperatively(jobs) if job.name in self._mirror.outages]
+        others = (job async for job in cooperatively(jobs) if job.name not in self._mirror.outages)
+        blocked = [job async for job in others if any(map(sees, find_blocking_ancestors(self._mirror, job)))]
         folders: dict[str, list[FolderSchema]] = {}
         for grouping, sorter in sorters.items():
-            counts = [_count_jobs(some, sorter) for some in (jobs, broken, blocked)]
-            folders[grouping] = _describe_folders(*counts)
-            await asyncio.sleep(0)  # lets other tasks get a turn
+            counts = [await _count_jobs(some, sorter) for some in (jobs, broken, blocked)]
+            folders[grouping] = await _describe_folders(*counts)
         return folders
 
     @route("GET /v1/search", Permission.VIEW, documented=("search", "limit"))
@@ -216,10 +222,10 @@ def _rank(job: Job, words: Sequence[str]) -> int:
     return 2 if all(word in job.name or word in title for word in words) else 3
 
 
-def _count_jobs(jobs: Iterable[Job], sorter: FolderFunction) -> Counter[str]:
-    return Counter(name for job in jobs for name in sorter(job) or ("",))
+async def _count_jobs(jobs: Iterable[Job], sorter: FolderFunction) -> Counter[str]:
+    return await _count(name for job in jobs for name in sorter(job) or ("",))
 
 
-def _describe_folders(jobs: Counter[str], broken: Counter[str], blocked: Counter[str]) -> list[FolderSchema]:
+async def _describe_folders(jobs: Counter[str], broken: Counter[str], blocked: Counter[str]) -> list[FolderSchema]:
     names = sorted(jobs, key=lambda name: (not name, name.lower(), name))
-    return [FolderSchema(name, jobs[name], broken[name], blocked[name]) for name in names]
+    return [FolderSchema(name, jobs[name], broken[name], blocked[name]) async for name in cooperatively(names)]

@@ -117,11 +117,12 @@ class JobRoutes(ContextResource, tag="jobs"):
         query = read_query()
         jobs = await query.select(request, self._context)
         if query.by is not None or query.folder is not None:
-            folders = folders_by(query.by or "", visibility.jobs)
-            jobs = [stored for stored in jobs if (query.folder or "") in (folders(stored.value) or ("",))]
+            folders = await folders_by(query.by or "", visibility.jobs)
+            folder = query.folder or ""
+            jobs = [stored async for stored in cooperatively(jobs) if folder in (folders(stored.value) or ("",))]
         body = await self._context.job_json.array(await self._sort_and_slice(jobs, query.page()), visibility)
         if not query.scripts and b'"script":' in body:
-            body = _without_scripts(body)
+            body = await responses.join_array(map(_without_script, msgspec.json.decode(body, type=list[msgspec.Raw])))
         return responses.respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
     @_edit_route("POST /v1/jobs", status=201, replay=partial(_replay_write, status=201))
@@ -338,11 +339,10 @@ def job_validator(context: ApiContext, request: Request, scope: CallerScope, old
     )
 
 
-def _without_scripts(array: bytes) -> bytes:
-    jobs = msgspec.json.decode(array)
-    for job in jobs:
-        (job["executor_config"] or {}).pop("script", None)
-    return responses.encode(jobs)
+def _without_script(encoded: msgspec.Raw) -> bytes:
+    job = msgspec.json.decode(encoded)
+    (job["executor_config"] or {}).pop("script", None)
+    return responses.encode(job)
 
 
 def _extend_job_json(body: bytes, group: int | None, warnings: _Warnings) -> bytes:

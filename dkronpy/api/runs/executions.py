@@ -47,6 +47,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.rules import ENDED_STATES
 from dkronpy.storage.history.search import SearchCriteria
+from dkronpy.util.time_slices import cooperatively
 
 # ---- The last line of an execution's output, which often says best why it failed.
 
@@ -225,11 +226,12 @@ class ExecutionRoutes(ContextResource, tag="executions"):
     async def busy(self, request: Request) -> responses.CountedList[ExecutionSchema]:
         """The running executions in the whole cluster, oldest first."""
         running = [run for run in self._mirror.in_flight() if run.state is not ExecutionState.QUEUED]
-        jobs = {run.job for run in running}
-        visible = {job for job in jobs if await self._allows_even_if_deleted(request, Permission.VIEW, job)}
+        jobs = cooperatively({run.job for run in running})
+        visible = {job async for job in jobs if await self._allows_even_if_deleted(request, Permission.VIEW, job)}
         running = [run for run in running if run.job in visible]
         running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
-        return responses.respond_counted(request, [describe_execution(execution, None) for execution in running])
+        body = await responses.join_array(responses.encode(describe_execution(run, None)) for run in running)
+        return responses.respond_bytes(request, body, headers={"X-Total-Count": str(len(running))})
 
     @route("POST /v1/jobs/{job}/executions/{execution}/kill", Permission.RUN, errors=[409, 503, 507])
     async def kill_execution(self, request: Request, name: JobName, id: ExecutionId) -> ExecutionSchema:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
 from functools import partial
@@ -109,17 +109,15 @@ class StatisticsWriter:
         """Whether the history lacks committed statistics, or has not been read yet."""
         return bool(self._changed) or not self._loaded
 
-    def rows(self, jobs: Iterable[str]) -> list[JobRow]:
-        """Return the metric rows of the given jobs, leaving out jobs without a state."""
-        rows: list[JobRow] = []
+    def rows(self, jobs: Iterable[str]) -> Iterator[JobRow]:
+        """Yield the metric rows of the given jobs, leaving out jobs without a state."""
         for name in jobs:
             row = self._rows.get(name)
             if row is None:
                 if (state := self._states.get(name)) is None:
                     continue
                 row = self._rows[name] = self._row(name, state)
-            rows.append(row)
-        return rows
+            yield row
 
     async def run(self) -> None:
         """Read the statistics in the history, and write changes, until cancelled."""

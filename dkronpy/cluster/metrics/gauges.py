@@ -15,7 +15,7 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from dkronpy.cluster.metrics.job_metrics import JobRow, RunningRow
+from dkronpy.cluster.metrics.job_metrics import JobRow
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.options.checks import PerformanceValue, parse_performance_data
@@ -23,6 +23,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.load import OVERLOADED_AFTER_NS, Bottleneck
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.util.time_slices import cooperatively
 
 # ---- The latest results of checks, for Prometheus. The leader exports those it has seen since it became leader.
 
@@ -95,7 +96,7 @@ class CheckResults(Collector):
 class JobRows(Protocol):
     """The source of the jobs' metrics."""
 
-    def rows(self, jobs: Iterable[str]) -> list[JobRow]: ...
+    def rows(self, jobs: Iterable[str]) -> Iterable[JobRow]: ...
 
 
 @dataclass
@@ -126,13 +127,10 @@ class LeaderView:
             return load.bottleneck
         return Bottleneck.NODES if load.throttling_duration(self.now()) >= OVERLOADED_AFTER_NS else None
 
-    def rows(self, limit: int | None = None) -> list[JobRow]:
+    async def rows(self, limit: int | None = None) -> list[JobRow]:
         """Return the figures of all jobs except shadow jobs, or of the first `limit` of them."""
         exported = (name for name in self.scheduler.jobs if name not in self.scheduler.shadows)
-        return self.statistics.rows(islice(exported, limit))
-
-    def running(self) -> list[RunningRow]:
-        return [RunningRow(run.job, run.id, run.fire, run.started) for run in self.scheduler.runs.dispatched()]
+        return [row async for row in cooperatively(self.statistics.rows([*islice(exported, limit)]))]
 
 
 class LeaderGauges(Collector):

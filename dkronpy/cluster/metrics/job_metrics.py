@@ -14,6 +14,7 @@ from typing import Final, TypeAlias, TypeVar
 from fastdigest import TDigest
 
 from dkronpy import __version__
+from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.model.runs.statistics import ExecutionSummary, JobStatistics, RunStatistics
 from dkronpy.core.values.units import DurationNs, TimeNs
 
@@ -95,16 +96,6 @@ class JobRow:
     """The job's name in dsari; empty if it has none, or the same."""
 
 
-@dataclass(frozen=True, slots=True)
-class RunningRow:
-    """A running execution. `fire` is when it was due, and `started` is None until the start is known."""
-
-    job: str
-    id: str
-    fire: TimeNs
-    started: TimeNs | None
-
-
 _Samples: TypeAlias = float | list[tuple[str, str, object]] | None
 """A metric's only value for a job, or its samples as (end of the name, further labels, value); None if it has none."""
 _Points: TypeAlias = Sequence[tuple[float, float]]
@@ -175,7 +166,7 @@ _JOB_METRICS: Final[Mapping[_Family, Callable[[JobRow, _Points, _Points], _Sampl
         lambda row, *_: None if row.last is None or row.last.usage is None else row.last.usage.max_memory,
 }  # fmt: skip
 """Each metric of jobs, and how its samples follow from a job's row, its durations and its latencies."""
-_RUNNING_METRICS: Final[Mapping[_Family, Callable[[RunningRow], TimeNs | None]]] = {
+_RUNNING_METRICS: Final[Mapping[_Family, Callable[[Execution], TimeNs | None]]] = {
     _Family(
         "dkron_running_run_schedule_time", "dsari_running_run_schedule_time", "gauge",
         "When an execution in flight was due.",
@@ -211,7 +202,7 @@ class JobMetricsRenderer:
         self._cache: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
         """By job: the row, the job's name in dsari, and the lines."""
 
-    def render(self, rows: Collection[JobRow], running: Collection[RunningRow]) -> Iterator[str]:
+    def render(self, rows: Collection[JobRow], running: Collection[Execution]) -> Iterator[str]:
         """Yield the text in parts. Not thread-safe."""
         renamed = _dsari_names(rows) if self.dsari else {}
         written: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
@@ -298,5 +289,5 @@ def _job_label(name: str) -> str:
     return f'job_name="{name.translate(_ESCAPES)}"'
 
 
-def _run_labels(run: RunningRow, names: Mapping[str, str]) -> str:
+def _run_labels(run: Execution, names: Mapping[str, str]) -> str:
     return f'{_job_label(names.get(run.job, run.job))},run_id="{run.id.translate(_ESCAPES)}"'

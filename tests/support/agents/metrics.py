@@ -96,5 +96,4 @@ def leading(**options: Any) -> Metrics:
 
 async def served(metrics: Metrics) -> str:
     response = await MetricsRoutes(metrics).get(make_mocked_request("GET", "/metrics"))
-    assert isinstance(response.body, bytes)
     return response.body.decode()

@@ -115,7 +115,8 @@ class RunTable(dict[tuple[str, int], Run]):
     def dispatched(self) -> Iterator[Execution]:
         """Yield the unfinished executions that a node has or should have. Runs that another scheduler started are left
         out, even if their host is a node."""
+        states = ExecutionState.DISPATCHED, ExecutionState.RUNNING
         for job in self.in_flight:
             for execution in self.executions_in_flight(job):
-                if execution.state in (ExecutionState.DISPATCHED, ExecutionState.RUNNING) and not execution.reported:
+                if execution.state in states and not execution.reported:
                     yield execution

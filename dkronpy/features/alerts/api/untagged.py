@@ -24,6 +24,7 @@ from dkronpy.features.alerts.kinds import SINGLE_NODE_JOBS
 from dkronpy.features.alerts.model import untagged as model
 from dkronpy.features.alerts.store.alarms import AlarmWriter
 from dkronpy.storage.catalog.writing import JobNotFoundError
+from dkronpy.util.time_slices import cooperatively
 
 MAX_CHANGED_JOBS: Final = 500
 _MAX_CONCURRENT_WRITES: Final = 25
@@ -67,7 +68,8 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
     async def untagged(self, request: Request) -> UntaggedSchema:
         """The jobs without tags, by name. They run more than once when a cluster of one node grows."""
         nodes = nodes_of(self._cluster)
-        jobs = [UntaggedJobSchema(job.name, model.explain_untaggable(job, nodes)) for job in self._undecided_jobs()]
+        undecided = cooperatively(self._undecided_jobs())
+        jobs = [UntaggedJobSchema(job.name, model.explain_untaggable(job, nodes)) async for job in undecided]
         return UntaggedSchema([node.name for node in nodes if node.is_alive], jobs)
 
     @route("POST /v1/untagged", Permission.ADMIN, errors=[404, 409, 503, 507])
@@ -99,7 +101,8 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
         """Tag the `named` jobs, or else all undecided jobs, so that each runs on one server."""
         nodes = nodes_of(self._cluster)
         jobs = [self._context.require_job(name).value for name in dict.fromkeys(named)] or self._undecided_jobs()
-        obstacles = {job.name: model.explain_untaggable(job, nodes) for job in jobs if model.is_untagged(job)}
+        untagged = cooperatively(filter(model.is_untagged, jobs))
+        obstacles = {job.name: model.explain_untaggable(job, nodes) async for job in untagged}
         names = [name for name, why in obstacles.items() if not why]
         changed: list[str] = []
         for start in range(0, min(len(names), MAX_CHANGED_JOBS), _MAX_CONCURRENT_WRITES):

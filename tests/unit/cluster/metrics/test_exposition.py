@@ -17,7 +17,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.metrics.exporter import Exporter
-from dkronpy.cluster.metrics.job_metrics import JobMetricsRenderer, JobRow, RunningRow, add_to_digest
+from dkronpy.cluster.metrics.job_metrics import JobMetricsRenderer, JobRow, add_to_digest
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
@@ -115,7 +115,7 @@ async def test_dsaris_metrics_have_dsaris_names_of_jobs() -> None:
     ]
     rows.append(row("b"))
     text = JobMetricsRenderer(dsari=True)
-    found = samples("".join(text.render(rows, [RunningRow("nightly-report", "1-1-n", 1, 2)])))
+    found = samples("".join(text.render(rows, [Execution("nightly-report", 1, 1, "n", fire=1, started=2)])))
 
     def names(metric: str) -> list[str]:
         return [dict(labels)["job_name"] for name, labels in found if name == metric]
@@ -192,7 +192,9 @@ async def test_the_results_of_the_newest_run_of_a_check() -> None:
 
 
 def test_names_with_quotes() -> None:
-    text = "".join(JobMetricsRenderer().render([row('a "b"\\c\n')], [RunningRow('a "b"\\c\n', "1-1-n", 1, 2)]))
+    text = "".join(
+        JobMetricsRenderer().render([row('a "b"\\c\n')], [Execution('a "b"\\c\n', 1, 1, "n", fire=1, started=2)])
+    )
     assert samples(text)["dkron_runs_total", frozenset({("job_name", 'a "b"\\c\n')})] == 12
 
 
