@@ -42,7 +42,7 @@ _WAITING_TEXTS: Final[dict[str, str]] = {
     Reason.NO_REPORT: "no host has reported a run yet",
 }
 _BOTTLENECK_TEXTS: Final = {
-    "nodes": "its nodes could not start runs fast enough",
+    "nodes": "its nodes could not start or finish runs fast enough",
     "leader": "its leader had no processor time left",
     "store": "its store could not commit fast enough",
     "history": "its history could not be written fast enough",

@@ -14,11 +14,11 @@ from dkronpy.util.net.urls import server_of
 
 SLOW_RUN_NS: Final = 5 * SECOND
 MIN_SLOW_RUNS: Final = 200
-"""A destination with this many slow runs is stuck. Newer runs don't count, because every burst has many of those."""
+"""A destination (see `destination_of`) with this many slow runs is stuck. Every burst has many newer runs."""
 
 
 def destination_of(job: Job) -> str:
-    """Return a key for what the job's runs may pile up at: the host of an `http` job, or else the job itself."""
+    """Return the key under which the job's runs are counted: the host of an `http` job, or else the job itself."""
     if job.executor != "http":
         return job.name
     url = job.executor_config.get("url", "")

@@ -225,7 +225,7 @@ class Load:
         self._reserve_of(job, is_urgent).append((job.name, group))
 
     def _reserve_of(self, job: Job, is_urgent: bool) -> list[tuple[str, int]]:
-        """The reserves are separate, so that a job that hangs or is less important can't use up that of the others."""
+        """The reserves are separate, so that stuck or less important jobs can't use up another job's reserve."""
         return self._reserves[is_urgent, bool(self.busy.stuck_destination(job))]
 
     @property
