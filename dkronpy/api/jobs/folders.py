@@ -187,8 +187,9 @@ class JobSearchRoutes(ContextResource, tag="jobs"):
         sorters = {grouping: await folders_by(grouping, self._visibility_of(request).jobs) for grouping in by}
         jobs = [stored.value for stored in await filters().select(request, self._context)]
         sees = self._visibility_of(request).sees
-        broken = [job async for job in cooperatively(jobs) if job.name in self._mirror.outages]
-        others = (job async for job in cooperatively(jobs) if job.name not in self._mirror.outages)
+        outages = set(self._mirror.outages)  # They may change between the two passes.
+        broken = [job async for job in cooperatively(jobs) if job.name in outages]
+        others = (job async for job in cooperatively(jobs) if job.name not in outages)
         blocked = [job async for job in others if any(map(sees, find_blocking_ancestors(self._mirror, job)))]
         folders: dict[str, list[FolderSchema]] = {}
         for grouping, sorter in sorters.items():

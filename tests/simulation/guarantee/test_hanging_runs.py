@@ -1,4 +1,4 @@
-"""Runs that don't end neither pile up without limit nor hold back other jobs."""
+"""Hanging runs neither pile up without limit nor hold back other jobs."""
 
 from __future__ import annotations
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from aiohttp import BytesIOPayload
 from aiohttp.test_utils import make_mocked_request
 
 from dkronpy.agent.features import FEATURE_KINDS
@@ -96,4 +97,5 @@ def leading(**options: Any) -> Metrics:
 
 async def served(metrics: Metrics) -> str:
     response = await MetricsRoutes(metrics).get(make_mocked_request("GET", "/metrics"))
+    assert isinstance(response.body, BytesIOPayload)
     return response.body.decode()

@@ -14,15 +14,14 @@ from dkronpy.util.net.urls import server_of
 
 SLOW_RUN_NS: Final = 5 * SECOND
 MIN_SLOW_RUNS: Final = 200
-"""A destination (see `destination_of`) with this many slow runs is stuck. Every burst has many newer runs."""
+"""A destination with this many slow runs is stuck. Recent runs don't count, because any burst has many of them."""
 
 
 def destination_of(job: Job) -> str:
     """Return the key under which the job's runs are counted: the host of an `http` job, or else the job itself."""
     if job.executor != "http":
         return job.name
-    url = job.executor_config.get("url", "")
-    host = server_of(url) or url  # A secret may hide the host.
+    host = server_of(job.executor_config.get("url", ""))
     # On a node, calls without a limit don't wait behind the host's limited calls.
     return f"{host} (limited)" if HOST_LIMIT_OPTION in job.executor_config else host
 
