@@ -6,9 +6,7 @@ import asyncio
 import resource
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
-from functools import lru_cache
 from typing import TYPE_CHECKING, Final
-from urllib.parse import urlsplit
 
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import ExecutionState
@@ -18,7 +16,7 @@ from dkronpy.runner.http.host_queue import HostQueue
 from dkronpy.runner.http.outcome import HttpOutcome
 from dkronpy.runner.spool import format_note
 from dkronpy.runner.system.deferred_modules import DeferredModules
-from dkronpy.util.net.urls import server_of
+from dkronpy.util.net.urls import host_of
 from dkronpy.util.threads import DaemonThreadPool
 
 if TYPE_CHECKING:
@@ -45,8 +43,8 @@ class HttpJobClient:
         self._max_calls = file_limit * 2 // 3
         """The limit for all hosts together, which leaves descriptors for the journal and for other jobs."""
         self._free_calls = asyncio.Semaphore(self._max_calls)
-        self._queues = defaultdict[tuple[str, int, bool], HostQueue](HostQueue)
-        """By host, port, and whether the jobs have `maxCallsPerHost`, so that such a job holds up none without it."""
+        self._queues = defaultdict[tuple[str, bool], HostQueue](HostQueue)
+        """By host, and by whether the jobs have `maxCallsPerHost`, so that such a job holds up none without it."""
 
     async def run(
         self, dispatch: Dispatch, config: HttpConfig, write: Callable[[bytes], None], piece_bytes: int = 1 << 16
@@ -57,7 +55,7 @@ class HttpJobClient:
         except (ImportError, OSError) as error:
             return HttpOutcome(ExecutionState.FAILED, f"the runner can't import aiohttp ({error}): restart the agent")
         webhook_id = build_webhook_id(dispatch.job, dispatch.env.get(JOB_CREATED_VARIABLE, ""), dispatch.group)
-        key = (*_find_host(server_of(config.url)), config.max_calls > 0)
+        key = (host_of(config.url), config.max_calls > 0)
         queue = self._queues[key]
         limit = min(config.max_calls or MAX_CALLS_PER_HOST, self._max_descriptors)
         try:
@@ -106,10 +104,3 @@ async def _wait_with_note(turn: Awaitable[object], note: str, write: Callable[[b
         await turn
     finally:
         timer.cancel()
-
-
-@lru_cache(maxsize=1000)
-def _find_host(server: str) -> tuple[str, int]:
-    """Return the host and the port, however a valid URL spells them."""
-    parts = urlsplit(server)
-    return (parts.hostname or "").rstrip("."), parts.port or (443 if parts.scheme == "https" else 80)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import Final
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
 _SERVER_PATTERN: Final = re.compile(r"[^/?#]*(?://[^/?#]*)?")
 _ILLEGAL_CHARS_PATTERN: Final = re.compile(r"[^A-Za-z0-9_.~%/?:@!$&'()*+,;=-]+|%(?![0-9A-Fa-f]{2})")
@@ -15,6 +16,22 @@ def server_of(url: str) -> str:
     match = _SERVER_PATTERN.match(url)
     assert match is not None  # The match may be empty.
     return match[0]
+
+
+def host_of(url: str) -> str:
+    """Return `host:port`, which is the same for all logins and spellings of a server."""
+    scheme, _, authority = server_of(url).rpartition("://")
+    return _normalize_host(scheme, authority.rpartition("@")[2])
+
+
+@lru_cache(maxsize=1000)
+def _normalize_host(scheme: str, address: str) -> str:
+    try:
+        parts = urlsplit(f"//{address}")
+        port = parts.port or (443 if scheme.lower() == "https" else 80)
+    except ValueError:  # A job's URL may have placeholders for secrets.
+        return address
+    return f"{(parts.hostname or '').rstrip('.')}:{port}"
 
 
 def split_url(url: str) -> tuple[str, str]:

@@ -153,7 +153,7 @@ class DeadHostWorld(SlowWorld):
     def add_calls(self, host: str, count: int, *, window: int = 40, **fields) -> None:
         job = Job("", 0, schedule="*/2 * * * * *", executor="http", catchup=Catchup(window * SECOND))
         for number in range(count):
-            config = {"url": f"http://{host}.example/{number}"}
+            config = {"url": f"http://user-{number}@{host}.example/{number}"}
             self.put(replace(job, name=f"{host}-{number:02}", executor_config=config, **fields))
 
 

@@ -10,7 +10,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.options.http import HOST_LIMIT_OPTION
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.util.net.urls import server_of
+from dkronpy.util.net.urls import host_of
 
 SLOW_RUN_NS: Final = 5 * SECOND
 MIN_SLOW_RUNS: Final = 200
@@ -21,7 +21,7 @@ def destination_of(job: Job) -> str:
     """Return the key under which the job's runs are counted: the host of an `http` job, or else the job itself."""
     if job.executor != "http":
         return job.name
-    host = server_of(job.executor_config.get("url", ""))
+    host = host_of(job.executor_config.get("url", ""))
     # On a node, calls without a limit don't wait behind the host's limited calls.
     return f"{host} (limited)" if HOST_LIMIT_OPTION in job.executor_config else host
 
