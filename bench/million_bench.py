@@ -30,7 +30,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from datetime import datetime
@@ -82,7 +82,7 @@ def records_after_deletion(keys: Keys, job: Job) -> list[tuple[str, bytes]]:
     return [(keys.state(job.name), encode(state)), *edits]
 
 
-async def fill(data: Path, options: argparse.Namespace, url: str) -> None:
+async def fill(data: Path, options: argparse.Namespace, url: str, owners: Sequence[str] = ("",)) -> None:
     keys, since = Keys("dkron"), time.time_ns() - 10 * DAY
     store, history = SqliteStore(data / "store.db"), SqliteHistory(data / "history.db")
     await store.open()
@@ -93,9 +93,11 @@ async def fill(data: Path, options: argparse.Namespace, url: str) -> None:
     hour = time.gmtime().tm_hour + 6
 
     def job(number: int) -> Job:
+        owner = owners[number % len(owners)]
         return replace(
             model,
-            name=f"customer-{number:07}",
+            name=f"{owner or 'customer'}-{number:07}",
+            owner=owner,
             schedule=f"0 {number % 60} {(hour + number // 60 % 12) % 24} * * *",
             spread=30 * MINUTE if options.spread else 0,
             concurrency=Concurrency.FORBID,

@@ -13,13 +13,13 @@ from dkronpy.api.auth.link_owners import LinkOwners, OwnerMaintenance
 from dkronpy.api.auth.links import LinkRoutes
 from dkronpy.api.auth.middleware import ApiMiddleware
 from dkronpy.api.auth.oidc.routes import SignInRoutes
-from dkronpy.api.base.access import VisibilityCache
 from dkronpy.api.base.context import ApiContext, ApiHooks, Services
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.requests import MAX_BODY_BYTES
 from dkronpy.api.base.routing import Resource
 from dkronpy.api.base.streams import SseStreams
+from dkronpy.api.base.visibility import VisibilityCache
 from dkronpy.api.cluster.expvar import ExpvarRoutes
 from dkronpy.api.cluster.join_command import JoiningRoutes
 from dkronpy.api.cluster.monitoring import HealthRoutes, MetricsRoutes
@@ -66,7 +66,7 @@ def create_application(
     middleware = ApiMiddleware(services, authenticator, hooks)
     streams = SseStreams(middleware.is_still_allowed, middleware.add_headers)
     executions = ExecutionReader(services.mirror, services.history, services.catalog.feed)
-    context = ApiContext(services, job_json, executions, streams, VisibilityCache(services.mirror).get, hooks)
+    context = ApiContext(services, job_json, executions, streams, VisibilityCache(services.mirror), hooks)
     app = web.Application(client_max_size=MAX_BODY_BYTES)
     owners = LinkOwners(context, authenticator)
     app[MAINTENANCE_KEY] = OwnerMaintenance(services, owners)

@@ -2,7 +2,7 @@
 
 `middleware.py` wraps every handler. `origin.py` checks the host and origin, and `callers.py` identifies the token or
 user. `link_owners.py` checks that the owner of a signed link still has access, and asks the identity provider whether
-users still exist. `base/access.py` checks the route's permission and hides the jobs that the caller may not see.
+users still exist. `base/access.py` checks the route's permission, and `base/visibility.py` hides other teams' jobs.
 `base/context.py` hides channels, groups and nodes.
 
 Responses leave out secret options (`core/options/hidden_options.py`), and `jobs/validation.py` restores them when a job

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hmac
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -22,7 +22,8 @@ from dkronpy.core.model.auth.credentials import AuthMethod, hash_token
 from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Permission
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.accounts import all_roles
+from dkronpy.storage.catalog.tables import RecordChange
+from dkronpy.storage.catalog.writers.accounts import all_roles, find_roles
 from dkronpy.storage.catalog.writers.audit import Auditor
 
 log = logging.getLogger(__name__)
@@ -43,8 +44,14 @@ class Authenticator:
         self._accesses: dict[frozenset[str], Access] = {}
         """The access for each set of role names. Unchanged roles keep the same object, so their streams stay open."""
         self._cached_access = lru_cache(_ACCESS_CACHE_ENTRIES)(self._compute_access)
-        self._mirror.subscribe(lambda _: self._cached_access.cache_clear(), self._mirror.keys.role)
+        self._mirror.subscribe(self._on_role_changes, self._mirror.keys.role)
         self._logged_missing_roles: set[str] = set()
+
+    def _on_role_changes(self, changes: Sequence[RecordChange]) -> None:
+        self._cached_access.cache_clear()
+        # An outdated access would keep its cache of visible jobs alive.
+        changed = {change.name for change in changes if change.old != change.new}
+        self._accesses = {names: access for names, access in self._accesses.items() if names.isdisjoint(changed)}
 
     def authenticate(self, request: Request) -> ApiCaller:
         """Return who sent the request. Raises HttpError 401."""
@@ -112,7 +119,7 @@ class Authenticator:
         return self._cached_access(tuple(roles), tuple(groups))
 
     def _compute_access(self, role_names: tuple[str, ...], member_of: tuple[str, ...]) -> Access:
-        known = all_roles(self._mirror)
+        known = all_roles(self._mirror) if member_of else find_roles(self._mirror, role_names)
         for name in {*role_names} - known.keys() - self._logged_missing_roles:
             self._logged_missing_roles.add(name)
             log.warning("there is no role %r, so it allows nothing: create it with dkron role create", name)

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property, partial
+from functools import cached_property
 from typing import NamedTuple, Protocol
 
 from aiohttp.web import Request
 
-from dkronpy.api.base.access import Visibility, caller, require_writable
+from dkronpy.api.base.access import caller, require_writable
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import ExtraFields, JobJsonCache
 from dkronpy.api.base.responses import HttpError, no_job, retry_later
 from dkronpy.api.base.schemas import ToldSchema
 from dkronpy.api.base.streams import SseStreams
+from dkronpy.api.base.visibility import Visibility, VisibilityCache
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.cluster.metrics import Metrics
@@ -27,7 +28,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.nodes.member import Member, Peer
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.references import Reference
-from dkronpy.core.planner.teams import Teams, may_run_on
+from dkronpy.core.planner.teams import may_run_on
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.units import TimeNs
@@ -183,9 +184,12 @@ class ApiContext:
     job_json: JobJsonCache
     executions: ExecutionReader
     streams: SseStreams
-    visibility: Callable[[Request], Visibility]
-    """Returns what a request's caller may see."""
+    visibilities: VisibilityCache
     hooks: Sequence[ApiHooks]
+
+    def visibility(self, request: Request) -> Visibility:
+        """Return what the request's caller may see."""
+        return self.visibilities.get(request)
 
     def scope(self, request: Request) -> CallerScope:
         """Return the channels, groups and nodes that the request's caller may see."""
@@ -197,10 +201,11 @@ class ApiContext:
     def channels_by_rule(self, job: Job) -> list[str]:
         return [name for hooks in self.hooks for name in hooks.channels_by_rule(job)]
 
-    def usable_secrets(self, request: Request, permission: Permission = Permission.EDIT) -> frozenset[str]:
+    def usable_secrets(self, request: Request, permission: Permission = Permission.EDIT) -> Container[str]:
         """Return the names of the secrets that the caller may change and use in jobs. With `Permission.VIEW`, return
         the secrets that they could use if they were an editor."""
-        return frozenset(filter(partial(caller(request).access.allows, permission), self.services.mirror.secrets))
+        access = caller(request).access
+        return MatchingNames(lambda name: name in self.services.mirror.secrets and access.allows(permission, name))
 
     @property
     def exclusions(self) -> Exclusions:
@@ -296,13 +301,13 @@ class ContextUser:
         self._auditor = services.catalog.auditor
         self._history = services.history
         self._executions = self._context.executions
-        self._visibility_of = self._context.visibility
+        self._visibility_of = self._context.visibilities.get
         self._cluster = services.cluster
         self._settings = services.settings
         self._now = services.now
 
 
-# ---- Which channels, concurrency groups and nodes a caller may see and use. `access.py` decides that for jobs.
+# ---- Which channels, concurrency groups and nodes a caller may see and use. `visibility.py` decides that for jobs.
 
 
 class CallerScope:
@@ -315,10 +320,7 @@ class CallerScope:
         self._mirror = context.services.mirror
         self._members = context.services.cluster.members
         self._channels_by_rule = context.channels_by_rule
-
-    @cached_property
-    def _teams(self) -> Teams:
-        return Teams(stored.value for stored in self._mirror.roles.values())
+        self._teams = self._mirror.teams
 
     def refusals(self, old: Job | None, new: Job) -> Sequence[Refusal]:
         """Return why the caller's roles forbid this version of a job: for its options, its channels or its groups."""
@@ -335,7 +337,9 @@ class CallerScope:
 
     def possible_channels(self, existing: Container[str]) -> Container[str]:
         """Return the existing channels plus all hidden names, so that no error reveals which hidden channels exist."""
-        return existing if self._unlimited else _PossibleChannels(existing, self.sees_channel)
+        if self._unlimited:
+            return existing
+        return MatchingNames(lambda name: name in existing or not self.sees_channel(name))
 
     # ---- concurrency groups
 
@@ -369,9 +373,10 @@ class CallerScope:
 
 
 @dataclass(frozen=True, slots=True)
-class _PossibleChannels:
-    existing: Container[str]
-    sees: Callable[[str], bool]
+class MatchingNames:
+    """The names that pass a test. Unlike a set, it costs nothing to build."""
+
+    test: Callable[[str], bool]
 
     def __contains__(self, name: object) -> bool:
-        return str(name) in self.existing or not self.sees(str(name))
+        return self.test(str(name))

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.responses import encode, join_array
 from dkronpy.api.base.schemas import describe_job
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.options.hidden_options import mask_hidden_options
@@ -60,7 +59,6 @@ class JobJsonCache:
         self._now = now
         self._cached_jobs: dict[str, _CachedJob] = {}
         self._search_texts: dict[str, str] = {}
-        self._names: list[str] | None = None
         self._lists: dict[Visibility | None, tuple[int, bytes]] = {}
         """The expiry time and the JSON array of all visible jobs. Callers who see every job have the key None."""
         self.version = 0
@@ -128,19 +126,19 @@ class JobJsonCache:
             self._update_next_fire(cached, stored.value, state_of(self._mirror, stored.value.name), now)
         return cached.next
 
-    async def upcoming(self) -> list[tuple[int, str]]:
-        """Return (next fire, job name) for each scheduled job, except shadows, whose fires start nothing."""
-        jobs = [*self._mirror.jobs.values()]
+    async def upcoming(self, visibility: Visibility | None = None) -> list[tuple[int, str]]:
+        """Return (next fire, job name) for each visible job that has one. Shadows start nothing, so they have none."""
+        jobs = [*(self._mirror.jobs if visibility is None else visibility.jobs).values()]
         await self._mirror.compiler.compile_pending(stored.value for stored in jobs)
         real = (stored async for stored in cooperatively(jobs) if not stored.value.shadow)
         return [(next, stored.value.name) async for stored in real if (next := self.next_fire(stored))]
 
     def jobs(self, visibility: Visibility | None = None) -> list[Versioned[Job]]:
         """Return all jobs, or those that are visible, sorted by name."""
-        if self._names is None:
-            self._names = sorted(self._mirror.jobs)
         jobs = self._mirror.jobs if visibility is None else visibility.jobs
-        return [*filter(None, map(jobs.get, self._names))]
+        if len(jobs) < len(self._mirror.jobs) / 10:  # Sorting a team's few names is faster than passing over all.
+            return [jobs[name] for name in sorted(jobs)]
+        return [*filter(None, map(jobs.get, self._mirror.job_index.sorted_names))]
 
     def search_text(self, job: Job) -> str:
         """Return the text in which a search finds the job, in lower case."""
@@ -208,8 +206,6 @@ class JobJsonCache:
                     for job in (change.old, change.new):
                         for parent in () if job is None else job.parents:
                             self._drop_json(parent)
-                    if self._names is not None and (change.old is None or change.new is None):
-                        _update_sorted(self._names, change.name, is_present=change.new is not None)
                 case "executors":  # their descriptions say which options are hidden
                     self._cached_jobs.clear()
                     self._search_texts.clear()
@@ -240,13 +236,6 @@ class JobJsonCache:
         cached = self._cached_jobs.get(name)
         if cached is not None:
             cached.body = None
-
-
-def _update_sorted(names: list[str], name: str, *, is_present: bool) -> None:
-    """Add or remove a name. Sorting a million names again would block the event loop for a second."""
-    index = bisect_left(names, name)
-    was_present = names[index : index + 1] == [name]
-    names[index : index + was_present] = [name] if is_present else []
 
 
 def _build_search_text(job: Job) -> str:

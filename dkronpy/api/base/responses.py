@@ -25,6 +25,7 @@ encode: Final = msgspec.json.Encoder().encode
 _JSON_HEADERS: Final = {"Content-Type": "application/json; charset=utf-8"}
 _MAX_SINGLE_WRITE_BYTES: Final = 1 << 22
 """A larger body is sent in pieces, because aiohttp would block the event loop while it copies it."""
+_Item = TypeVar("_Item")
 _Value = TypeVar("_Value")
 FieldErrors = Sequence[tuple[str, str]]
 _Headers = Mapping[str, str] | None
@@ -42,8 +43,12 @@ def respond(request: Request, body: _Value, status: int = 200, headers: _Headers
     return respond_bytes(request, encode(body), status=status, headers=headers)
 
 
-def respond_counted(request: Request, items: list[_Value]) -> JsonResponse[list[_Value]]:
-    return respond_bytes(request, encode(items), headers={"X-Total-Count": str(len(items))})
+async def respond_counted(
+    request: Request, items: Sequence[_Item], describe: Callable[[_Item], _Value]
+) -> JsonResponse[list[_Value]]:
+    """Return a response with the descriptions of the items, and with their number in a header."""
+    body = await join_array(encode(describe(item)) for item in items)
+    return respond_bytes(request, body, headers={"X-Total-Count": str(len(items))})
 
 
 def respond_bytes(request: Request, body: bytes, status: int = 200, headers: _Headers = None) -> JsonResponse[Any]:

@@ -10,12 +10,12 @@ import msgspec
 from aiohttp.web import Request
 from msgspec.structs import asdict
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.parameters import ExistingNode, PathText
 from dkronpy.api.base.query import QueryEntries, QueryText, integer, with_default
 from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import DrainSchema, NodeLimitsSchema, StatusText, describe_drain, describe_limits
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.cluster.config.keys import did_you_mean
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import Member

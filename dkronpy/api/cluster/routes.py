@@ -169,8 +169,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/members", Permission.SIGN_IN)
     async def members(self, request: Request) -> responses.CountedList[MemberSchema]:
         """All known nodes."""
-        members = self._context.scope(request).members
-        return responses.respond_counted(request, [self._describe(member) for member in members])
+        return await responses.respond_counted(request, self._context.scope(request).members, self._describe)
 
     @route("GET /v1/raft/peers", Permission.SIGN_IN)
     async def peers(self, request: Request) -> list[PeerSchema]:

@@ -14,8 +14,8 @@ from aiohttp.web import Request, StreamResponse
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility, author_of, caller, forbidden
-from dkronpy.api.base.context import ApiContext, CallerScope
+from dkronpy.api.base.access import author_of, caller, forbidden
+from dkronpy.api.base.context import ApiContext, CallerScope, MatchingNames
 from dkronpy.api.base.describe import JsonObject, MediaTypes, array_of, schema_ref
 from dkronpy.api.base.parameters import ExistingJob, InBody
 from dkronpy.api.base.query import QueryFlag
@@ -23,6 +23,7 @@ from dkronpy.api.base.requests import decode_bulk, read_body
 from dkronpy.api.base.responses import FieldErrorSchema, HttpError, encode, invalid, to_problem
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs import apply_plan, validation
 from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
 from dkronpy.api.jobs.calendars import parse_calendar
@@ -161,7 +162,9 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         permission = Permission.VIEW if body.dry_run else Permission.EDIT
         for name in body.secrets:
             check_secret_access(request, name, permission)
-        secrets = self._context.usable_secrets(request, permission).union(body.secrets)
+        usable = self._context.usable_secrets(request, permission)
+        announced = {*body.secrets}
+        secrets = MatchingNames(lambda name: name in usable or name in announced)
         visibility = self._visibility_of(request)
         calendars = self._context.calendars.keys() | body.calendars.keys()
         channels = self._context.scope_of(visibility).possible_channels({*self._context.channels, *body.channels})
@@ -300,7 +303,7 @@ async def validate_jobs(
     documents: Sequence[object],
     calendars: Set[str],
     channels: Container[str] | None = None,
-    secrets: Set[str] | None = None,
+    secrets: Container[str] | None = None,
 ) -> tuple[dict[str, JobPlan], list[list[str]]]:
     """Return the validated jobs of a request by name, and their names as `order_in_batches` returns them. The jobs may
     only name these `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""

@@ -9,8 +9,8 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.responses import FieldErrorSchema
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.validation import MAX_ERRORS, name_in
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.requests import ApplyRequest

@@ -9,7 +9,6 @@ from typing import Annotated, Any, Final, Literal
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import NEXT_CURSOR, schema_ref
 from dkronpy.api.base.parameters import JobName
@@ -17,6 +16,7 @@ from dkronpy.api.base.query import Alias, QueryBoolean, QueryText, QueryTime, ch
 from dkronpy.api.base.responses import JsonResponse, no_job, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.auth import audit
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Edit, Job

@@ -9,10 +9,10 @@ import msgspec
 from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.parameters import JobName
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import CheckResult, ParentRunSchema, describe_parent_runs
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.dependency import Dependency, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Job
@@ -73,8 +73,11 @@ class GraphRoutes(ContextResource, tag="jobs"):
     async def get_graph(self, request: Request) -> GraphSchema:
         """All jobs that have parents or dependents, by name, and which parents have already met their condition."""
         visibility = self._visibility_of(request)
-        jobs = (stored.value for stored in visibility.jobs.values())
-        names = (job.name for job in jobs if job.dependency is not None or self._visible_children(job.name, visibility))
+        jobs = visibility.jobs.keys()
+        names = set[str]()
+        for parent, children in self._mirror.dependents.items():
+            if visible := jobs & children:
+                names.update(visible, jobs & {parent})
         return self._describe_graph(names, visibility)
 
     @route("GET /v1/jobs/{job}/graph", Permission.VIEW)

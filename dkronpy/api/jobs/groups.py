@@ -8,13 +8,14 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.access import Visibility, author_of
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import NULLABLE_STRING, STRING, JsonObject, object_of
 from dkronpy.api.base.parameters import NOTE_SCHEMA, InBody, InPath, parse_note, validate_count
 from dkronpy.api.base.query import TakeFlag
 from dkronpy.api.base.responses import HttpError, JsonResponse, invalid, parse_field, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Int64, RunId, Timestamp, time_or_null
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import MAX_SLOTS, ConcurrencyGroup
 from dkronpy.core.model.runs.execution import Execution

@@ -140,7 +140,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         201: The job is new."""
         data, notes = _decode_job(body or b"{}")
         name = name_in(data)
-        if name is None or name not in self._visibility_of(request).jobs:
+        if name is None or self._visibility_of(request).get_job(name) is None:
             return await self._put(request, data, notes, status=201, take=take, run=run)
         return await self._patch(request, name, data, notes, take=take)
 
@@ -229,7 +229,7 @@ class JobRoutes(ContextResource, tag="jobs"):
 
     def _replayed_job(self, request: Request, replayed: IdempotentRequest) -> Versioned[Job]:
         """Return the job that a repeated request has written or triggered. Raises HttpError 410 if it is gone."""
-        stored = self._visibility_of(request).jobs.get(replayed.job)
+        stored = self._visibility_of(request).get_job(replayed.job)
         if stored is None:
             raise result_gone(f"job {replayed.job!r}")
         return stored
@@ -243,7 +243,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         await asyncio.sleep(0)
         visibility = self._visibility_of(request)
         scope = self._context.scope_of(visibility)
-        stored = visibility.jobs.get(name_in(data) or "")
+        stored = visibility.get_job(name_in(data) or "")
         expect = requests.expected_revision(request, 0 if stored is None else stored.revision)
         old = None if stored is None else stored.value
         if find_marker_fields(data):

@@ -13,7 +13,6 @@ import msgspec
 from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject
 from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.parameters import ExistingJob, InBody, validate_count
@@ -21,6 +20,7 @@ from dkronpy.api.base.query import FalseByDefault, JobNames, QueryTime, integer,
 from dkronpy.api.base.responses import FieldErrorSchema, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.graph import describe_dependency
 from dkronpy.api.jobs.validation import find_budget_errors, validate_timing
 from dkronpy.core.model.auth.roles import Permission
@@ -241,12 +241,9 @@ class NextFires:
 
     async def _find(self, version: int, now: TimeNs) -> None:
         begun = time.monotonic()
-        fires = await self._job_json.upcoming()
+        fires = await self._job_json.upcoming(self._visibility)
         if (took := time.monotonic() - begun) > _SLOW_SEARCH_SECONDS:
             self._rest_until = begun + took / _MAX_SHARE_OF_SLOW_SEARCHES
-        if self._visibility is not None:
-            jobs = self._visibility.jobs
-            fires = [fire for fire in fires if fire[1] in jobs]
         self._fires = heapq.nsmallest(MAX_UPCOMING_FIRES, fires)
         self._version = version
         self._found_at = now

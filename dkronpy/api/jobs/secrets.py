@@ -61,9 +61,9 @@ class SecretRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/secrets", Permission.EDIT)
     async def secrets(self, request: Request) -> list[SecretSchema]:
         """The secrets that your roles cover, by name, without their values."""
-        users = self._catalog.secrets.jobs_by_secret()
-        names = sorted(self._context.usable_secrets(request))
-        return [self._describe(request, name, self._mirror.secrets[name].value, users.get(name, ())) for name in names]
+        usable = self._context.usable_secrets(request)
+        names = sorted(name for name in self._mirror.secrets if name in usable)
+        return [self._describe(request, name, self._mirror.secrets[name].value) for name in names]
 
     @route("PUT /v1/secrets/{secret}", Permission.EDIT, errors=[503, 507], headers=[IF_NONE_MATCH])
     async def put_secret(
@@ -81,7 +81,7 @@ class SecretRoutes(ContextResource, tag="jobs"):
         create = request.headers.get("If-None-Match") == "*"
         author = author_of(request)
         old, new = await self._catalog.secrets.put(name, body.value, body.description, by=author, create=create)
-        secret = self._describe(request, name, new, self._catalog.secrets.jobs_by_secret().get(name, ()))
+        secret = self._describe(request, name, new)
         if body.value is not None and len(body.value) < MIN_MASKED_CHARS:
             what = f"has fewer than {MIN_MASKED_CHARS} characters, so it is not masked in the output of jobs"
             secret = msgspec.structs.replace(secret, warnings=[FieldErrorSchema("value", what)])
@@ -96,8 +96,8 @@ class SecretRoutes(ContextResource, tag="jobs"):
             old = await self._catalog.secrets.delete(name, by=author_of(request), can_see=sees)
         if old is None:
             raise HttpError(404, unknown_secret_message(name))
-        return self._describe(request, name, old, ())
+        return self._describe(request, name, old)
 
-    def _describe(self, request: Request, name: str, record: SecretRecord, users: Sequence[str]) -> SecretSchema:
-        jobs = tuple(filter(self._visibility_of(request).sees, users))
+    def _describe(self, request: Request, name: str, record: SecretRecord) -> SecretSchema:
+        jobs = tuple(filter(self._visibility_of(request).get_job, self._catalog.secrets.find_users(name)))
         return SecretSchema(name, record.description, time_or_null(record.since), record.by, jobs)

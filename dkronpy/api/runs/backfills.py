@@ -140,7 +140,8 @@ class BackfillRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/backfills", Permission.VIEW)
     async def backfills(self, request: Request) -> list[BackfillSchema]:
         """The newest backfill of each job that has had one, the latest first."""
-        stored = ((name, self._find_newest(job.value)) for name, job in self._visibility_of(request).jobs.items())
+        jobs = filter(None, map(self._visibility_of(request).get_job, self._mirror.backfills))
+        stored = ((job.value.name, self._find_newest(job.value)) for job in jobs)
         backfills = [(name, backfill.value) for name, backfill in stored if backfill is not None]
         backfills.sort(key=lambda item: -item[1].since)
         return [self._describe(request, *item) for item in backfills]

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.parameters import JobName
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, RunId, Timestamp, time_or_null
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.runs.executions import LastLineFlag, describe_with_output
 from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id

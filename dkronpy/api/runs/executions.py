@@ -12,7 +12,7 @@ import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base import responses
-from dkronpy.api.base.access import Visibility, author_of, caller
+from dkronpy.api.base.access import author_of, caller
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import ETAG, NEXT_CURSOR, STRING, Doc, HttpHeader, JobDocument, JsonObject, schema_ref
 from dkronpy.api.base.execution_reader import ExecutionReader
@@ -36,6 +36,7 @@ from dkronpy.api.base.query import (
 from dkronpy.api.base.requests import etag
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, decode_output, describe_execution, without_output
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.old_clients import is_client_before_0_3
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.messages import ExecutionKey
@@ -230,8 +231,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         visible = {job async for job in jobs if await self._allows_even_if_deleted(request, Permission.VIEW, job)}
         running = [run for run in running if run.job in visible]
         running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
-        body = await responses.join_array(responses.encode(describe_execution(run, None)) for run in running)
-        return responses.respond_bytes(request, body, headers={"X-Total-Count": str(len(running))})
+        return await responses.respond_counted(request, running, lambda run: describe_execution(run, None))
 
     @route("POST /v1/jobs/{job}/executions/{execution}/kill", Permission.RUN, errors=[409, 503, 507])
     async def kill_execution(self, request: Request, name: JobName, id: ExecutionId) -> ExecutionSchema:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from functools import partial
 from typing import Annotated
 
@@ -194,7 +194,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
         Whoever may run the job may repeat what a leader has run. But the variables count as the caller's own if the
         caller changes any, or if the run was imported (it has no epoch), because nobody was checked for those."""
         env = {name: value for name, value in env.items() if name not in spec.parameters}
-        usable = frozenset(self._mirror.secrets)
+        usable: Container[str] = self._mirror.secrets
         if spec.parameters or not run.first.epoch:
             check_environment(request, job, env)
             usable = self._context.usable_secrets(request)

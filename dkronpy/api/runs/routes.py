@@ -124,13 +124,13 @@ class TriggerRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/triggers", Permission.VIEW)
     async def triggers(self, request: Request) -> CountedList[TriggerSchema]:
         """The triggers of all jobs whose runs have not started, the earliest first."""
-        return self._list(request, self._visibility_of(request).jobs)
+        return await self._list(request, self._visibility_of(request).jobs)
 
     @route("GET /v1/jobs/{job}/triggers", Permission.VIEW)
     async def job_triggers(self, request: Request, name: JobName) -> CountedList[TriggerSchema]:
         """A job's triggers whose runs have not started, the earliest first."""
         self._context.require_job(name)
-        return self._list(request, [name])
+        return await self._list(request, [name])
 
     @route("DELETE /v1/jobs/{job}/triggers/{group}", Permission.RUN, errors=[409, 503, 507])
     async def cancel_trigger(self, request: Request, name: JobName, id: RunInPath) -> JsonResponse[TriggerSchema]:
@@ -159,14 +159,15 @@ class TriggerRoutes(ContextResource, tag="jobs"):
             raise HttpError(409, "the run started before it could be cancelled; if it still ran, it was killed")
         return respond(request, body)
 
-    def _list(self, request: Request, names: Container[str]) -> CountedList[TriggerSchema]:
+    async def _list(self, request: Request, names: Container[str]) -> CountedList[TriggerSchema]:
         waiting = [
-            _describe_trigger(name, group, stored.value)
-            for (name, group), stored in sorted(self._mirror.triggers.items(), key=lambda item: item[1].value.at)
+            (name, group, stored.value)
+            for (name, group), stored in self._mirror.triggers.items()
             # An older trigger belongs to a deleted job of the same name.
             if name in names and stored.value.since >= self._mirror.jobs[name].value.created
         ]
-        return respond_counted(request, waiting)
+        waiting.sort(key=lambda trigger: trigger[2].at)
+        return await respond_counted(request, waiting, lambda trigger: _describe_trigger(*trigger))
 
 
 def _describe_trigger(name: str, group: int, record: TriggerRecord) -> TriggerSchema:

@@ -6,9 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ContextUser
 from dkronpy.api.base.responses import invalid
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import parse_run_id
 from dkronpy.core.model.dependency import Parent, ParentOutcome

@@ -58,7 +58,7 @@ class TrialRoutes(ContextResource, tag="jobs"):
         is skipped if the job's `concurrency` or groups would make it wait, and killed after an hour. Its result is
         deleted 10 minutes after its end. Without `inputs_of`, it gets the newest results of its parents."""
         visibility = self._visibility_of(request)
-        stored = visibility.jobs.get(name_in(data) or "")
+        stored = visibility.get_job(name_in(data) or "")
         scope = self._context.scope(request)
         validate = job_validator(self._context, request, scope, None if stored is None else stored.value)
         job = validate({**data, "schedule": data.get("schedule") or "@manually"})

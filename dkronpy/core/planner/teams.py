@@ -5,8 +5,10 @@ Each role that covers only some jobs stands for a team."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cached_property
 from itertools import product
 
+from dkronpy.core.model.auth.indexes import RoleIndex
 from dkronpy.core.model.auth.roles import Access, Permission, Refusal, Role, matches_any
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, strip_tag_count
@@ -18,13 +20,22 @@ RoutedChannelsLookup = Callable[[Job], Iterable[str]]
 
 class Teams:
     def __init__(self, roles: Iterable[Role] = ()) -> None:
-        self._roles = sorted((role for role in roles if not role.covers_all_jobs), key=lambda role: role.name)
-        self._team_patterns = [pattern for role in self._roles for pattern in role.team_patterns]
+        self._roles = tuple(roles)
+
+    @cached_property
+    def _by_job(self) -> RoleIndex[str]:
+        return RoleIndex((role, role.name) for role in self._roles if not role.covers_all_jobs)
+
+    @cached_property
+    def _by_name(self) -> RoleIndex[str]:
+        """The teams to which the name of a channel or group belongs. Only their patterns for job names count."""
+        roles = (Role(role.name, role.level, jobs=tuple(role.team_patterns)) for role in self._roles)
+        return RoleIndex((role, role.name) for role in roles if role.jobs)
 
     def team_of(self, name: str, job: Job | None) -> str:
         """Return a job's team: the names of all team roles that cover it, or "" if none does. Using all names keeps a
         role from making its jobs count for another team. `job` is None for a deleted job."""
-        return " ".join(role.name for role in self._roles if role.covers(name, job))
+        return " ".join(sorted(self._by_job.find(name, job)))
 
     def may_notify(self, role: Role, channel: str) -> bool:
         return channel == OWNER_CHANNEL or self._may_use(role, role.channels, channel)
@@ -37,7 +48,7 @@ class Teams:
         that match its job patterns, and the names that match no team's patterns."""
         if allowed:
             return matches_any(name, allowed)
-        return role.covers_all_jobs or matches_any(name, role.jobs) or not matches_any(name, self._team_patterns)
+        return role.covers_all_jobs or matches_any(name, role.jobs) or not self._by_name.find(name, None)
 
     # ---- Writing a job.
 

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from dkronpy.api.base.access import PerVisibility
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.routing import Resource
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.features.dashboard.api.events import EventRoutes
-from dkronpy.features.dashboard.api.last_day import LastDayCounter
+from dkronpy.features.dashboard.api.last_day import LastDayCounters
 from dkronpy.features.dashboard.api.outages import OutageLister
 from dkronpy.features.dashboard.api.overview import OverviewRoutes
 from dkronpy.features.dashboard.api.period import PeriodRoutes
@@ -29,7 +28,7 @@ class DashboardFeature(Feature):
         self._alerts = host.get_feature(AlertsFeature)
 
     def routes(self, context: ApiContext) -> Iterable[Resource]:
-        days = PerVisibility(lambda visibility: LastDayCounter(context, visibility))
+        days = LastDayCounters(context)
         outages = OutageLister(context, self._alerts.active_silences)
         overview = OverviewRoutes(context, days, self._alerts.silences, outages)
         yield overview

@@ -9,6 +9,7 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from dkronpy.core.model.auth.credentials import Link, LinkSecret
+from dkronpy.core.model.auth.indexes import JobIndex
 from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
@@ -21,6 +22,7 @@ from dkronpy.core.model.shared_values import with_shared_values
 from dkronpy.core.options import executors
 from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.planner.state.state_table import EncodedState, is_notable
+from dkronpy.core.planner.teams import Teams
 from dkronpy.core.schedule.zones import set_default_zone
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.compiler import ScheduleCompiler
@@ -107,6 +109,7 @@ class MirrorTables:
         # Derived from the records above.
         self.definitions: dict[str, Job] = {}
         """The jobs without their revisions. A new leader can copy a million of these without blocking."""
+        self.job_index = JobIndex(self.definitions)
         self.executions: dict[str, dict[ExecutionKey, Versioned[Execution]]] = {}
         """The executions of the runs that are still in the store, by job."""
         self.dependents: dict[str, set[str]] = {}
@@ -138,6 +141,7 @@ class MirrorTables:
         self.compiler = ScheduleCompiler(self.definitions.values)
         self.last_job_deletion: TimeNs = 0
         """The time of the newest deletion of a job that the watch has shown."""
+        self._teams: Teams | None = None
 
     def table(self, kind: RecordKind[Id, Record]) -> dict[Id, Versioned[Record]]:
         """Return all records of a kind that is mirrored."""
@@ -151,6 +155,12 @@ class MirrorTables:
     def node_limits(self) -> dict[str, NodeLimits]:
         """The restrictions on what each node may run, by node name. Unrestricted nodes are left out."""
         return {node: record.value for node, record in self.table(self.keys.node_limits).items()}
+
+    @property
+    def teams(self) -> Teams:
+        if self._teams is None:
+            self._teams = Teams(stored.value for stored in self.roles.values())
+        return self._teams
 
     @property
     def past_renames(self) -> list[Rename]:
@@ -234,6 +244,8 @@ class MirrorTables:
                 self.open_renames[name] = record
             case "renames":
                 self.open_renames.pop(name, None)
+            case "roles":
+                self._teams = None
             case "executors":
                 executors.register_from_cluster(name, record)
             case "timezone":
@@ -257,6 +269,7 @@ class MirrorTables:
         old = _replace(self.jobs, name, new)
         _replace(self.with_retention, name, None if job is None or job.retention == _NO_JOB.retention else new)
         before = None if old is None else old.value
+        self.job_index.update(name, before, job)
         self._index_job(name, before or _NO_JOB, job or _NO_JOB)
         state = self.states.get(name)
         self._index_adoption(name, job, None if state is None else state.value)

@@ -18,6 +18,7 @@ from tests.integration.api.runs.test_executions import ran
     ("path", "work"),
     [
         ("/v1/busy", "dkronpy.api.runs.executions.describe_execution"),
+        ("/v1/triggers", "dkronpy.api.runs.routes._describe_trigger"),
         ("/v1/jobs?scripts=false", "dkronpy.api.jobs.routes._without_script"),
         ("/v1/jobs?by=name&folder=job", "dkronpy.api.jobs.folders._prefix"),
         ("/v1/folders", "dkronpy.api.jobs.folders._prefix"),
@@ -29,6 +30,7 @@ async def test_other_tasks_run_between_the_items_of_a_list(node, api, monkeypatc
     for name in ("job-1", "job-2", "job-3"):
         await create(api, name=name, executor_config={"script": "true"})
         await node.fly(ran(NOW + 1, ExecutionState.RUNNING, job=name))
+        assert (await api.post(f"/v1/jobs/{name}/run")).status == 200
     original = pkgutil.resolve_name(work)
     events = []
 

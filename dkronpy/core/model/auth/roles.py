@@ -155,11 +155,11 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
 
 def matches_any(text: str, patterns: Iterable[str]) -> bool:
     """Whether one of the patterns describes the whole text. Only `*` and `?` have a meaning in them."""
-    return _compile_patterns(tuple(patterns))(text) is not None
+    return compile_patterns(tuple(patterns))(text) is not None
 
 
 @lru_cache(maxsize=4096)
-def _compile_patterns(patterns: tuple[str, ...]) -> Callable[[str], re.Match[str] | None]:
+def compile_patterns(patterns: tuple[str, ...]) -> Callable[[str], re.Match[str] | None]:
     return re.compile("|".join(translate(pattern.replace("[", "[[]")) for pattern in patterns) or "(?!)").match
 
 

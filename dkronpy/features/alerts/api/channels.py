@@ -10,13 +10,14 @@ from typing import Annotated, Any, Final
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.access import Visibility, author_of
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
 from dkronpy.api.base.parameters import DeferredBody, InBody, RecordName, ValidRecordName
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import time_or_null
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.cluster.nodes import NotifierSchema, describe_plugin
 from dkronpy.api.jobs.validation import check_newer_days
 from dkronpy.cluster.config import Settings

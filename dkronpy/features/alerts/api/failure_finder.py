@@ -7,9 +7,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.schemas import ToldReceiverSchema, ToldSchema
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.audit_log import first_id_at, read_audit_events
 from dkronpy.api.runs.explain_records import due_time, group_by_run
 from dkronpy.core.model.auth.audit import ObjectKind

@@ -9,10 +9,10 @@ import msgspec
 from aiohttp.web import Request
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.query import OptionalText, QueryTime, integer, with_default
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Int64, Timestamp, one_of, time_or_null
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.faults import HealthChecks
 from dkronpy.core.model.outage import NotificationReason, OutageKind

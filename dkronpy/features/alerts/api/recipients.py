@@ -118,7 +118,7 @@ class RecipientRoutes(ContextResource, tag="notifications"):
         records = dict(sorted((name, stored.value) for name, stored in self._mirror.table(CHANNELS).items()))
         channels = {name: scope.redact_channel(record.channel) for name, record in records.items()}
         if draft is not None:
-            stored = visibility.jobs.get(draft.name)
+            stored = visibility.get_job(draft.name)
             notified = () if stored is None else routing.job_recipients(stored.value, channels)
             channels = {
                 name: channel

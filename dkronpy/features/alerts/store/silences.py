@@ -16,7 +16,6 @@ from dkronpy.core.model.auth.credentials import AcknowledgeLink
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.records import IdempotentRequest
-from dkronpy.core.planner.teams import Teams
 from dkronpy.core.planner.timing.exclusions import blackout_spans
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.icalendar import check_rule_budget
@@ -189,11 +188,10 @@ class SilenceWriter(Writer):
 
     def _find_team_silences(self, silence: Silence) -> list[Silence]:
         """Return the stored silences of this silence's team, which is the team of its first job or pattern."""
-        teams = Teams(stored.value for stored in self._mirror.roles.values())
 
         def team_of(one: Silence) -> str:
             name = next(iter(one.jobs), "")
-            return teams.team_of(name, get_job_definition(self._mirror, name))
+            return self._mirror.teams.team_of(name, get_job_definition(self._mirror, name))
 
         team = team_of(silence)
         return [stored.value for stored in self._mirror.table(SILENCES).values() if team_of(stored.value) == team]

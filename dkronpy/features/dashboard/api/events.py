@@ -13,7 +13,6 @@ from urllib.parse import unquote
 from aiohttp.web import Request, StreamResponse
 from msgspec.structs import asdict
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.describe import MediaTypes, enum_of, schema_ref
 from dkronpy.api.base.query import JobNames, comma_separated, parse_choice
@@ -21,6 +20,7 @@ from dkronpy.api.base.responses import encode
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import describe_execution, describe_run, without_output
 from dkronpy.api.base.streams import SseStream, encode_event
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.audit_log import describe_audit_event, sees_event, sees_values
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.features.alerts.api.notifications import redact_notification
@@ -194,7 +194,7 @@ class EventRoutes(ContextResource, tag="cluster"):
         super().__init__(context)
         self._json = EventEncoder(context)
         self._overview = overview
-        self._readers: dict[SseStream, EventSubscription] = {}
+        self._readers: dict[Visibility, dict[SseStream, EventSubscription]] = {}
         self._overview_task: asyncio.Task[None] | None = None
         self._delayed: dict[str, list[RecordChange]] = {}
         """The changes that wait to be sent, by job. The events about one job keep their order."""
@@ -222,7 +222,8 @@ class EventRoutes(ContextResource, tag="cluster"):
         return await self._context.streams.serve(request, lambda stream: self._write(stream, subscription))
 
     async def _write(self, stream: SseStream, subscription: EventSubscription) -> None:
-        self._readers[stream] = subscription
+        readers = self._readers.setdefault(subscription.visibility, {})
+        readers[stream] = subscription
         try:
             revision = self._mirror.revision
             stream.put(encode_event("ready", encode({"revision": revision}), str(revision)))
@@ -234,17 +235,23 @@ class EventRoutes(ContextResource, tag="cluster"):
                 self._overview_task.add_done_callback(_log_failure)
             await stream.run()
         finally:
-            del self._readers[stream]
+            del readers[stream]
+            if not readers:
+                del self._readers[subscription.visibility]
             if self._overview_task is not None and not self._overview_readers():
                 self._overview_task.cancel()
                 self._overview_task = None
 
-    def _find_subscribers(self, event: str, job: str = "") -> dict[Visibility, list[SseStream]]:
-        """Return the streams that have subscribed to an event, grouped by what their clients may see."""
+    def _find_subscribers(self, event: str, change: RecordChange | None = None) -> dict[Visibility, list[SseStream]]:
+        """Return the streams that have subscribed to an event, grouped by what their clients may see. With the `change`
+        of a job's record, other teams' streams are not even looked at."""
+        job = "" if change is None else change.name
+        viewers = self._readers if change is None else self._context.visibilities.find_viewers(change)
         streams: dict[Visibility, list[SseStream]] = {}
-        for stream, subscription in self._readers.items():
-            if subscription.includes(event, job):
-                streams.setdefault(subscription.visibility, []).append(stream)
+        for visibility in viewers:
+            for stream, subscription in self._readers.get(visibility, {}).items():
+                if subscription.includes(event, job):
+                    streams.setdefault(visibility, []).append(stream)
         return streams
 
     def _overview_readers(self) -> dict[Visibility, list[SseStream]]:
@@ -259,7 +266,7 @@ class EventRoutes(ContextResource, tag="cluster"):
 
     async def _send_overview(self, last: dict[Visibility, OverviewSchema]) -> None:
         """Send each overview that differs from the `last` one sent, and update `last`."""
-        for visibility, readers in self._overview_readers().items():
+        async for visibility, readers in cooperatively(self._overview_readers().items()):
             try:
                 body = await self._overview(visibility)
             except HistoryError as error:
@@ -310,7 +317,7 @@ class EventRoutes(ContextResource, tag="cluster"):
     def _send(self, change: RecordChange) -> None:
         name = EVENT_BY_KIND[change.kind]
         encoded: dict[EventVariant, bytes | None] = {}
-        for visibility, streams in self._find_subscribers(name, change.name if name in _JOB_EVENTS else "").items():
+        for visibility, streams in self._find_subscribers(name, change if name in _JOB_EVENTS else None).items():
             variant = self._json.variant_for(change, visibility)
             if variant is None:
                 continue

@@ -6,12 +6,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 import msgspec
 
-from dkronpy.api.base.access import PerVisibility, Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
+from dkronpy.api.base.visibility import PerVisibility, Visibility
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.trial import is_trial
@@ -59,20 +60,17 @@ class LastDayCounter(ContextUser):
         self._visibility = visibility
         self._load_task: asyncio.Task[None] | None = None
         self._reset()
-        keys = self._mirror.keys
-        self._unsubscribe = self._mirror.subscribe(self._on_change, keys.job, keys.run, keys.rename)
 
     def _reset(self) -> None:
         """Forget all results, so that the results up to now are read from the history again."""
         self._reset_at = self._now()
-        self._ring = [MinuteTally(-1) for _ in range(_RING_MINUTES)]
+        self._ring = [MinuteTally(-1)] * _RING_MINUTES  # `_minute_at` replaces the placeholder.
         self._problems: dict[str, Execution] = {}
         """The newest problem of each job."""
         if self._load_task is not None and self._load_task.done():
             self._load_task = None
 
     def close(self) -> None:
-        self._unsubscribe()
         if self._load_task is not None:
             self._load_task.cancel()
 
@@ -138,14 +136,14 @@ class LastDayCounter(ContextUser):
                 break
         return executions
 
-    def _on_change(self, changes: Sequence[RecordChange]) -> None:
-        for change in changes:
-            if change.kind == "jobs":
-                self._job_changed(change)
-            elif change.kind == "renames":
-                self._reset()
-            elif change.new is not None and (self._visibility is None or self._visibility.sees(change.name)):
-                self._run_changed(change.old, change.new)
+    def apply(self, change: RecordChange) -> None:
+        """Note a rename, or a change of a visible job or of one of its runs."""
+        if change.kind == "jobs":
+            self._job_changed(change)
+        elif change.kind == "renames":
+            self._reset()
+        elif change.new is not None:
+            self._run_changed(change.old, change.new)
 
     def _job_changed(self, change: RecordChange) -> None:
         if change.new is None:
@@ -214,7 +212,24 @@ class LastDayCounter(ContextUser):
         return minute
 
 
-LastDayCounters = PerVisibility[LastDayCounter]
+class LastDayCounters(PerVisibility[LastDayCounter]):
+    """Passes each change only to the counters that it concerns, so that a run costs no more with many teams."""
+
+    def __init__(self, context: ApiContext) -> None:
+        super().__init__(partial(LastDayCounter, context))
+        self._find_viewers = context.visibilities.find_viewers
+        mirror = context.services.mirror
+        mirror.subscribe(self._on_change, mirror.keys.job, mirror.keys.run, mirror.keys.rename)
+
+    def _on_change(self, changes: Sequence[RecordChange]) -> None:
+        for change in changes:
+            self._shared.apply(change)
+            if not self._cached:
+                continue
+            viewers = self._cached if change.kind == "renames" else self._cached.keys() & self._find_viewers(change)
+            for visibility in viewers:
+                _, counter = self._cached[visibility]
+                counter.apply(change)
 
 
 def _end_time(execution: Execution) -> TimeNs:

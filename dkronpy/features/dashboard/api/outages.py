@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.job_json import NEVER
 from dkronpy.api.base.schemas import JobProblem, Timestamp
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.outage import Outage, OutageKind, Urgency
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs

@@ -12,9 +12,9 @@ from msgspec import UNSET, UnsetType
 
 from dkronpy import __version__
 from dkronpy.api.base import schemas
-from dkronpy.api.base.access import PerVisibility, Visibility
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.visibility import PerVisibility, Visibility
 from dkronpy.api.cluster.monitoring import HistoryCheck
 from dkronpy.api.jobs.schedules import NextFires
 from dkronpy.core.model.auth.roles import Permission
@@ -238,8 +238,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         now = self._now()
         scope = AlertScope(self._context, visibility)
         members = scope.members
-        in_flight = [run for run in self._mirror.in_flight() if visibility.sees(run.job)]
-        running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
+        running = sorted(visibility.in_flight(), key=lambda run: (run.started or run.decided, run.job))
         day = last_day.minutes(MINUTES_PER_DAY)
         states = Counter(run.state for run in running)
         alarms = [_describe_alarm(name, alarm, visibility) for name, alarm in open_alarms(self._mirror).items()]

@@ -15,13 +15,13 @@ from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 from msgspec.structs import asdict, replace
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.parameters import Deferred
 from dkronpy.api.base.query import FalseByDefault, QueryTime
 from dkronpy.api.base.responses import invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.runs.executions import read_last_lines
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job

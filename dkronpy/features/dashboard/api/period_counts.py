@@ -13,9 +13,9 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ContextUser
 from dkronpy.api.base.schemas import Timestamp
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.times import format_rfc3339

@@ -29,7 +29,7 @@ from dkronpy.features.migration.compare import assessment
 from dkronpy.features.migration.model.comparison import ComparisonRecord
 from dkronpy.features.migration.model.migration import Observation
 from dkronpy.features.migration.store.comparisons import ComparisonStore
-from dkronpy.features.migration.store.migrations import chain_of, get_migration, root_ancestors
+from dkronpy.features.migration.store.migrations import chain_of, get_migration, migrating_jobs, root_ancestors
 from dkronpy.storage.catalog.job_names import state_of
 
 _MAX_TIME_NS: Final = 2**63 - 1
@@ -72,7 +72,8 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         if names:
             jobs = [self._require_compared(request, name) for name in names]
         else:
-            jobs = [job.value for job in self._context.jobs(request) if self._is_compared(job.value)]
+            compared = self._mirror.shadows | {job.name for job, _ in migrating_jobs(self._mirror)}
+            jobs = [job.value for job in map(self._visibility_of(request).get_job, compared) if job is not None]
         redaction = ChainRedaction(self._mirror, self._visibility_of(request))
         assessments, _ = await self._assess(jobs, agreed_for(), redaction)
         jobs.sort(key=lambda job: (assessments[job.name].rank, job.name))

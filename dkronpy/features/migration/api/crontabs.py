@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Set
+from collections.abc import Container
 from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import FieldErrorSchema, parse_field
 from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.schedules import FireSchema, describe_schedule, next_fires
 from dkronpy.api.jobs.validation import find_warnings, validate_job
 from dkronpy.core.model.auth.roles import Permission
@@ -94,7 +94,7 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         return CrontabPreviewSchema(system, cron.value, question or None, rows)
 
     async def _describe(
-        self, line: PastedLine, visibility: Visibility, secrets: Set[str], shared: bool
+        self, line: PastedLine, visibility: Visibility, secrets: Container[str], shared: bool
     ) -> CrontabLineSchema:
         """Validate a line's job. The caller may use the `secrets`. `shared` says that another line has its name."""
         row = CrontabLineSchema(line.number, line.text, line.job or None, "", [], line.existing or None, line.notes, [])

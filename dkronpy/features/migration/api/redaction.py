@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.job import Job
 from dkronpy.features.migration.compare.assessment import Assessment
 from dkronpy.features.migration.model.migration import Migration

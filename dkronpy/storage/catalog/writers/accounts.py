@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Final, Generic, TypeVar
 
 from msgspec.structs import replace
@@ -103,8 +103,14 @@ class RoleWriter(NamedRecords[Role]):
 
 def all_roles(mirror: Mirror) -> dict[str, Role]:
     """Return every role by name, the built-in roles first."""
-    stored = {name: role.value for name, role in sorted(mirror.roles.items())}
-    return {**BUILT_IN_ROLES, **{name: role for name, role in stored.items() if name not in BUILT_IN_ROLES}}
+    return find_roles(mirror, {*BUILT_IN_ROLES, *mirror.roles})
+
+
+def find_roles(mirror: Mirror, names: Collection[str]) -> dict[str, Role]:
+    """Return those of the named roles that exist, the built-in roles first."""
+    built_in = {name: role for name, role in BUILT_IN_ROLES.items() if name in names}
+    stored = sorted(name for name in names if name in mirror.roles and name not in built_in)
+    return built_in | {name: mirror.roles[name].value for name in stored}
 
 
 # ---- Tokens that administrators make.

@@ -17,9 +17,11 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.model.auth.credentials import SecretRecord, unknown_secret_message
+from dkronpy.core.model.references import Reference
 from dkronpy.core.values.differences import Concealed, FieldValues
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.catalog.writing import EditConflictError, HasDependentsError, NamedRecords, Now, WriteHooks
 from dkronpy.storage.store.contract import Store
 from dkronpy.util.plain_text import MAX_LISTED_NAMES
@@ -43,12 +45,15 @@ class SecretCipher:
         self._keys = keys
         self._old_keys = old_keys
 
+    @property
+    def primary_key(self) -> bytes | None:
+        return next(iter(self._keys()), None)
+
     def encrypt(self, name: str, secret: bytes) -> str:
-        keys = self._keys()
-        if not keys:
+        if (key := self.primary_key) is None:
             raise NoKeyError
         nonce = os.urandom(_NONCE_BYTES)
-        return base64.b64encode(nonce + _derive_cipher(keys[0]).encrypt(nonce, secret, name.encode())).decode()
+        return base64.b64encode(nonce + _derive_cipher(key).encrypt(nonce, secret, name.encode())).decode()
 
     def decrypt(self, name: str, ciphertext: str) -> bytes:
         return self._decrypt_with(name, ciphertext, (*self._keys(), *self._old_keys()))
@@ -121,6 +126,28 @@ class EncryptedRecords(NamedRecords[_Record]):
     ) -> None:
         super().__init__(store, mirror, now, hooks)
         self._cipher = cipher
+        self._verified_key: bytes | None = None
+        self._unverified = set(mirror.table(self._kind))
+        """The names of the records that are not known to be encrypted with `_verified_key`."""
+        mirror.subscribe(self._on_changes, self._kind)
+
+    def _on_changes(self, changes: Sequence[RecordChange]) -> None:
+        self._unverified.update(self._kind.id(change.name, change.key) for change in changes)
+
+    def _find_outdated(self) -> dict[str, _Record]:
+        """Return the records that the primary key can't decrypt, sorted by name. Every health check asks for them, so
+        the other records are not decrypted again until they or the key change."""
+        table = self._mirror.table(self._kind)
+        if (key := self._cipher.primary_key) != self._verified_key:
+            self._verified_key = key
+            self._unverified = set(table)
+        records = ((name, table[name].value) for name in sorted(self._unverified) if name in table)
+        outdated = {name: record for name, record in records if self._is_outdated(name, record)}
+        self._unverified = set(outdated)
+        return outdated
+
+    def _is_outdated(self, name: str, record: _Record) -> bool:
+        return bool(record.sealed) and not self._cipher.is_current(self.secret_name_format.format(name), record.sealed)
 
     def _encrypt(self, name: str, secret: bytes) -> str:
         return self._cipher.encrypt(self.secret_name_format.format(name), secret)
@@ -129,15 +156,15 @@ class EncryptedRecords(NamedRecords[_Record]):
         return self._cipher.decrypt(self.secret_name_format.format(name), ciphertext)
 
     def _is_private(self, name: str, record: _Record) -> bool:
-        return bool(record.sealed) and self._cipher.is_private(self.secret_name_format.format(name), record.sealed)
+        return self._cipher.is_private(self.secret_name_format.format(name), record.sealed)
 
     def describe_unshared(self) -> list[str]:
         """Return a message for each record whose secrets no other server can read."""
         return [
             f"{self._audited_as} {name} can be read only with this server's store.key: start every node with the same "
             "--encrypt, which dkron keygen prints"
-            for name, record in sorted(self._mirror.table(self._kind).items())
-            if self._is_private(name, record.value)
+            for name, record in self._find_outdated().items()
+            if self._is_private(name, record)
         ]
 
     async def reencrypt(self, *, only_private: bool = False) -> None:
@@ -145,18 +172,16 @@ class EncryptedRecords(NamedRecords[_Record]):
         only for secrets that no other server can read."""
 
         def with_primary_key(name: str, old: _Record | None) -> _Record | None:
-            if old is None or not old.sealed or (only_private and not self._is_private(name, old)):
-                return old
-            if self._cipher.is_current(self.secret_name_format.format(name), old.sealed):
+            if old is None or not self._is_outdated(name, old) or (only_private and not self._is_private(name, old)):
                 return old
             try:
                 return replace(cast("Any", old), sealed=self._encrypt(name, self._decrypt(name, old.sealed)))
             except NoKeyError:
                 return old
 
-        for name, record in tuple(self._mirror.table(self._kind).items()):
+        for name, record in self._find_outdated().items():
             # This check avoids `_update`, which would read the store even for a record that doesn't change.
-            if with_primary_key(name, record.value) is not record.value:
+            if with_primary_key(name, record) is not record:
                 await self._update(self._kind, name, functools.partial(with_primary_key, name))
 
 
@@ -189,16 +214,16 @@ class JobSecretWriter(EncryptedRecords[SecretRecord]):
     def faults(self) -> list[str]:
         """Return a message for each secret that this server can't read, or that only this server can read."""
         faults = self.describe_unshared()
-        for name in sorted(self._mirror.secrets):
+        for name in self._find_outdated():
             try:
                 self.read_value(name)
             except UnusableRecordError as error:
                 faults.append(str(error))
         return faults
 
-    def jobs_by_secret(self) -> dict[str, list[str]]:
-        """Return the names of the jobs that use each secret, sorted."""
-        return {name: sorted(jobs) for (kind, name), jobs in self._mirror.references.items() if kind == "secret"}
+    def find_users(self, name: str) -> list[str]:
+        """Return the names of the jobs that use the secret, sorted."""
+        return sorted(self._mirror.references.get(Reference("secret", name), ()))
 
     async def put(
         self, name: str, value: str | None, description: str | None, *, by: str, create: bool = False
@@ -233,7 +258,7 @@ class JobSecretWriter(EncryptedRecords[SecretRecord]):
         HasDependentsError, which only names the jobs that `can_see` accepts."""
 
         def check(_: SecretRecord | None) -> None:
-            if users := self.jobs_by_secret().get(name):
+            if users := self.find_users(name):
                 shown = list(filter(can_see, users))[:MAX_LISTED_NAMES]
                 others = ["others"] if len(shown) < len(users) else []
                 raise HasDependentsError("name", f"jobs use secret {name!r}: {', '.join(shown + others)}")

@@ -9,7 +9,8 @@ from weakref import ref
 
 import pytest
 
-from dkronpy.api.base.access import CALLER, ApiCaller, VisibilityCache
+from dkronpy.api.base.access import CALLER, ApiCaller
+from dkronpy.api.base.visibility import VisibilityCache
 from dkronpy.core.model.auth.roles import Access, Role, RoleLevel
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason
 from tests.integration.api.conftest import NOW, create, events, problem
@@ -59,7 +60,7 @@ async def test_lists_have_only_visible_jobs(admin: Person, ben: Person, signed_i
             assert response.headers["X-Total-Count"] == str(3 if "_end" in query else len(found))
     assert await get(ben, "/v1/folders") == {"name": [{"name": "b", "jobs": 3, "broken": 0, "blocked": 0}]}
     assert (await get(ben, "/v1/folders?by=owner"))["owner"] == [{"name": "b", "jobs": 3, "broken": 0, "blocked": 0}]
-    assert list(await get(ben, "/v1/zones")) == ["b-one", "b-two", "b-three"]
+    assert await get(ben, "/v1/zones") == dict.fromkeys(["b-one", "b-two", "b-three"], "Asia/Tokyo")
     assert list(await get(ben, "/v1/schedule/descriptions?job=a-one&job=b-one")) == ["b-one"]
     assert len(await get(await signed_in.token("all", "viewer"), "/v1/jobs")) == 5
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from itertools import count
+from unittest.mock import Mock
 
 import pytest
 
@@ -112,6 +113,24 @@ async def test_background_work(catalog: Catalog, keyring: list[bytes], monkeypat
     running.cancel()
     await asyncio.wait([running])
     await until(lambda: "left node n1" in audited(catalog))
+
+
+async def test_health_checks_decrypt_a_secret_again_only_after_a_change(catalog, keyring, monkeypatch) -> None:
+    for name in "abc":
+        await catalog.secrets.put(name, "hunter2", None, by="me")
+    assert not catalog.secrets.faults()
+    decrypt = Mock(wraps=catalog.cipher._decrypt_with)
+    monkeypatch.setattr(catalog.cipher, "_decrypt_with", decrypt)
+    assert not catalog.secrets.faults()
+    await catalog.reencrypt()
+    decrypt.assert_not_called()
+
+    # A ciphertext can't be decrypted under another name.
+    misplaced = Put(KEYS.secret("b"), encode(catalog.mirror.secrets["a"].value))
+    await catalog.mirror.wait_for_revision(await catalog.store.commit([], [misplaced]))
+    for keys, unreadable in (([OLD_KEY], "b"), ([NEW_KEY, OLD_KEY], "b"), ([NEW_KEY], "abc"), ([OLD_KEY], "b")):
+        keyring[:] = keys
+        assert [fault.split("'")[1] for fault in catalog.secrets.faults()] == [*unreadable]
 
 
 async def test_a_server_that_does_not_lead_shares_what_only_its_own_key_opens(
