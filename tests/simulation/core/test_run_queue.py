@@ -37,9 +37,19 @@ def waiting(world: World) -> Counter[str]:
 
 
 class Watched(World):
-    """Checks after every commit that no limit is exceeded."""
+    """Checks after every commit that no limit is exceeded, and that the queue knows which groups have waiters."""
+
+    def _check_waiters(self) -> None:
+        queue, jobs = self.scheduler.queue, self.scheduler.jobs
+        throttled = {place.job for line in queue.throttled.values() for place in line}
+        needed = {
+            group for name in (queue.by_job.keys() - throttled) & jobs.keys() for group in jobs[name].concurrency_groups
+        }
+        for group in {group for job in jobs.values() for group in job.concurrency_groups}:
+            assert queue.has_waiters([group], jobs) == (group in needed)
 
     def committed(self) -> None:
+        self._check_waiters()
         flying = in_flight(self)
         jobs = Counter(execution.job for execution in flying)
         for name, count in jobs.items():

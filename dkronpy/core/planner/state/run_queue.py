@@ -14,7 +14,6 @@ import heapq
 from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
-from itertools import chain
 from math import inf
 from typing import NamedTuple, TypeVar
 
@@ -56,7 +55,6 @@ class RunQueue:
         self.deadlines: list[tuple[TimeNs, str, int]] = []
         """A heap of (deadline, job, group) for runs that wait for a node. It may hold runs that have left the queue."""
         self.to_check: dict[str, None] = {}
-        self._set_aside: set[str] = set()
         self.throttled: dict[str, list[_Place]] = {}
         """A sorted line for each busy node."""
         self._places: dict[str, _Place] = {}
@@ -67,6 +65,11 @@ class RunQueue:
         self._next_aging: float = inf
         self._for_past: dict[str, set[int]] = {}
         self._used_slots = Counter[str]()
+        self._waiters = Counter[str]()
+        """How many jobs with queued runs need each concurrency group. Jobs that wait for a busy node don't count."""
+        self._counted: dict[str, tuple[str, ...]] = {}
+        self._to_count: set[str] = set()
+        """The jobs that `_waiters` lacks. They are counted on demand, because their definitions may still change."""
         self._turns = 0
         self._last_turn: dict[str, int] = {}
 
@@ -93,6 +96,7 @@ class RunQueue:
         self.check_again(job)
         if not groups:
             del self.by_job[job], self.to_check[job]
+            self._uncount(job)
             self._for_past.pop(job, None)
             self._last_turn.pop(job, None)
 
@@ -102,7 +106,8 @@ class RunQueue:
             return
         self.changed = True
         self.to_check[job] = None
-        self._set_aside.discard(job)
+        self._uncount(job)
+        self._to_count.add(job)
         if (place := self._places.pop(job, None)) is None:
             return
         if place.node:
@@ -120,17 +125,18 @@ class RunQueue:
     def nodes_changed(self) -> None:
         """Check all queued runs again, because nodes have joined, left or changed."""
         self.to_check = dict.fromkeys(self.by_job)
-        for index in (self._set_aside, self.throttled, self._places, self._lines):
+        self._to_count = set(self.by_job)
+        for index in (self.throttled, self._places, self._lines, self._waiters, self._counted):
             index.clear()
         self.changed = True
 
     def set_aside(self, job: str) -> None:
         """Skip a job that was checked, until `check_again` or `nodes_changed`."""
         del self.to_check[job]
-        self._set_aside.add(job)
 
     def throttle(self, job: Job, node: str, now: TimeNs) -> None:
         """Let a job that was checked wait until the busy node has room for it."""
+        self._uncount(job.name)
         insort(self.throttled.setdefault(node, []), self._assign_place(job, (), node, now))
 
     def release_throttled(self, node: str, limit: int) -> None:
@@ -189,9 +195,16 @@ class RunQueue:
 
     def has_waiters(self, names: Collection[str], jobs: Mapping[str, Job]) -> bool:
         """Return whether a queued run needs a slot in one of these concurrency groups."""
-        others = chain(self.to_check, self._set_aside, (place.job for place in self._lines.get((), ())))
-        needs = chain(self._lines, (jobs[name].concurrency_groups for name in others if name in jobs))
-        return not set(names).isdisjoint(chain.from_iterable(needs))
+        while self._to_count:
+            if (job := jobs.get(self._to_count.pop())) is not None:
+                self._counted[job.name] = job.concurrency_groups
+                self._waiters.update(job.concurrency_groups)
+        return any(self._waiters[name] for name in names)
+
+    def _uncount(self, job: str) -> None:
+        self._to_count.discard(job)
+        for name in self._counted.pop(job, ()):
+            self._waiters[name] -= 1
 
     def set_limit(self, name: str, slots: int | None) -> None:
         """Set how many runs a concurrency group allows, or remove its definition with None."""
