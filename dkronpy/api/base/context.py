@@ -219,12 +219,17 @@ class ApiContext:
         return {name: calendar for name in sorted(records) if (calendar := records[name].value.calendar) is not None}
 
     @property
+    def calendar_names(self) -> Container[str]:
+        records = self.services.mirror.calendars
+        return MatchingNames(lambda name: name in records and records[name].value.calendar is not None)
+
+    @property
     def provisions(self) -> ClusterResources:
         """The calendars, channels, secrets and mail server that jobs can rely on now."""
         mirror = self.services.mirror
         settings = self.services.settings()
         mail = bool(settings.mail_host or any(hooks.has_mail_server(settings) for hooks in self.hooks))
-        return ClusterResources(self.calendars, self.channels, mirror.secrets, mail)
+        return ClusterResources(self.calendar_names, self.channels, mirror.secrets, mail)
 
     @property
     def channels(self) -> Collection[str]:

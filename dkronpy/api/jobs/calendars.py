@@ -114,7 +114,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
         201: The new calendar."""
         calendar, review = await _READER_THREAD.run(self._validate_calendar, name, data)
         check_newer_days(calendar.blackouts, self._cluster.members, "blackouts")
-        status = 200 if name in self._context.calendars else 201
+        status = 200 if name in self._context.calendar_names else 201
         await self._catalog.calendars.put(name, calendar, by=author_of(request))
         if name in (pending := self._mirror.compiler.pending_calendars):
             with suppress(TimeoutError):  # The calendar is stored, so it applies later in any case.

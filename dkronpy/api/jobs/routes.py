@@ -331,7 +331,7 @@ def job_validator(context: ApiContext, request: Request, scope: CallerScope, old
         validate_job,
         now=services.now(),
         old=old,
-        calendars=context.calendars,
+        calendars=context.calendar_names,
         channels=scope.possible_channels(context.channels),
         secrets=context.usable_secrets(request),
         parents=lambda job: parent_errors(services.mirror, job, context.visibility(request).sees_parent),

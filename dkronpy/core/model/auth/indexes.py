@@ -11,6 +11,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 from dkronpy.core.model.auth.roles import Role, compile_patterns
 from dkronpy.core.model.job import Job
+from dkronpy.util.prefix_index import PrefixIndex, prefix_of
 
 _Value = TypeVar("_Value")
 
@@ -46,42 +47,31 @@ def select_covered(role: Role, jobs: Iterable[Job]) -> Iterable[Job]:
 
 
 class RoleIndex(Generic[_Value]):
-    """Keeps values under roles, and finds the values whose roles cover a job.
-
-    A role is filed under the prefixes of one of its conditions, which are the patterns up to their first wildcard. So
-    only roles whose patterns begin with a wildcard have to be tried for every job."""
+    """Keeps values under roles, and finds the values whose roles cover a job."""
 
     def __init__(self, entries: Iterable[tuple[Role, _Value]] = ()) -> None:
-        self._entries: dict[tuple[_Field, str], list[tuple[Role, _Value]]] = {}
-        self._prefix_lengths: dict[_Field, set[int]] = {}
+        self._entries = PrefixIndex[_Field, tuple[Role, _Value]]()
         for role, value in entries:
             self.add(role, value)
 
     def add(self, role: Role, value: _Value) -> None:
-        conditions = _conditions_of(role)
-        choices = ({(field, _prefix_of(pattern)) for pattern in patterns} for field, patterns in conditions.items())
-        # The condition that the fewest other roles share tells this role's jobs apart best.
-        for field, prefix in min(choices, key=self._count_entries):
-            self._entries.setdefault((field, prefix), []).append((role, value))
-            self._prefix_lengths.setdefault(field, set()).add(len(prefix))
-
-    def _count_entries(self, keys: Iterable[tuple[_Field, str]]) -> int:
-        return sum(len(self._entries.get(key, ())) for key in keys)
+        conditions = _conditions_of(role).items()
+        prefixes = ({(field, prefix_of(pattern)) for pattern in patterns} for field, patterns in conditions)
+        self._entries.add((role, value), prefixes)
 
     def find(self, name: str, job: Job | None) -> set[_Value]:
         """Return the values whose roles cover the job. The arguments are those of `Role.covers`."""
         found = set[_Value]()
-        for field, lengths in self._prefix_lengths.items():
+        for field in self._entries.fields:
             if field is _NAME:
                 text = name
             elif job is not None:
                 text = field.reader()(job)
             else:
                 continue
-            for length in lengths:
-                for role, value in self._entries.get((field, text[:length]), ()):
-                    if role.covers(name, job):
-                        found.add(value)
+            for role, value in self._entries.find(field, text):
+                if role.covers(name, job):
+                    found.add(value)
         return found
 
 
@@ -124,7 +114,7 @@ class JobIndex:
 
     def _find_candidates(self, field: _Field, patterns: tuple[str, ...]) -> list[Collection[str]]:
         if field is _NAME:
-            return [self._names_with_prefix(prefix) for prefix in dict.fromkeys(map(_prefix_of, patterns))]
+            return [self._names_with_prefix(prefix) for prefix in dict.fromkeys(map(prefix_of, patterns))]
         if (names := self._names_by_text.get(field)) is None:
             names = self._names_by_text[field] = defaultdict(dict)
             read = field.reader()
@@ -139,7 +129,3 @@ class JobIndex:
 
 def _count_names(groups: Iterable[Collection[str]]) -> int:
     return sum(map(len, groups))
-
-
-def _prefix_of(pattern: str) -> str:
-    return pattern.partition("*")[0].partition("?")[0]

@@ -37,7 +37,7 @@ from dkronpy.features.alerts.messages.writing import write_message
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, RoutingRule
 from dkronpy.features.alerts.model.channel_secrets import without_secrets
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
-from dkronpy.features.alerts.state.recipients import cluster_recipients, rule_matches
+from dkronpy.features.alerts.state.recipients import ChannelIndex, cluster_recipients, rule_matches
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.time_slices import cooperatively
@@ -76,15 +76,16 @@ async def _find_unused(channels: Mapping[str, Channel], mirror: Mirror, settings
     for stored in mirror.table(CHANNELS).values():
         if (escalation := stored.value.channel.escalate) is not None:
             mark_used(escalation.to)
-    rules_by_channel = {name: channel.rules for name, channel in candidates.items() if channel.rules}
+    with_rules = {name: channel for name, channel in candidates.items() if channel.rules}
+    index = ChannelIndex(with_rules)
     async for stored in cooperatively([*mirror.jobs.values()]):
         if not candidates:
             break
         job = stored.value
         mark_used(job.notify.channels)
-        if rules_by_channel and job.notify.to is None:
-            for name in rules_by_channel.keys() & candidates.keys():
-                if any(rule_matches(rule, job) for rule in rules_by_channel[name]):
+        if with_rules and job.notify.to is None:
+            for name in index.candidates(job).keys() & candidates.keys():
+                if any(rule_matches(rule, job) for rule in with_rules[name].rules):
                     del candidates[name]
     return {name: _explain_unused(name, channel) for name, channel in candidates.items()}
 

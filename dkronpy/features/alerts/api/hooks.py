@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from functools import cache
 
 from dkronpy.api.base.context import ApiContext, ApiHooks, CallerScope, ExplainRequest
 from dkronpy.api.base.job_json import NEVER, ExtraFields
@@ -15,7 +16,7 @@ from dkronpy.features.alerts.api.failure_finder import FailureFinder
 from dkronpy.features.alerts.api.silences import SilenceCache
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
 from dkronpy.features.alerts.messages.owners import find_mail_server_channel
-from dkronpy.features.alerts.state.recipients import job_recipients, rule_matches
+from dkronpy.features.alerts.state.recipients import ChannelIndex, rule_matches
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.storage.catalog.mirror import Mirror
 
@@ -25,6 +26,11 @@ class AlertHooks(ApiHooks):
         self._mirror = mirror
         self._channels = mirror.table(CHANNELS)
         self._active = active
+        self._channel_index = cache(self._index_channels)
+        mirror.subscribe(lambda _: self._channel_index.cache_clear(), CHANNELS)
+
+    def _index_channels(self) -> ChannelIndex:
+        return ChannelIndex({name: stored.value.channel for name, stored in self._channels.items()})
 
     def job_fields(self) -> ExtraFields:
         silences = self._active.get()
@@ -42,14 +48,13 @@ class AlertHooks(ApiHooks):
     def channels_by_rule(self, job: Job) -> Iterable[str]:
         """Leave out the rules that name jobs, because the channel's author chose them, and not the job's author."""
         if job.notify.to is None:
-            for name, stored in self._channels.items():
-                if any(not rule.jobs and rule_matches(rule, job) for rule in stored.value.channel.rules):
+            for name, channel in self._channel_index().candidates(job).items():
+                if any(not rule.jobs and rule_matches(rule, job) for rule in channel.rules):
                     yield name
 
     def rename_notices(self, scope: CallerScope, old: Job, new: Job) -> Iterable[str]:
-        channels = {name: stored.value.channel for name, stored in self._channels.items()}
-        before = set(job_recipients(old, channels))
-        after = set(job_recipients(new, channels))
+        before = set(self._channel_index().recipients(old))
+        after = set(self._channel_index().recipients(new))
         for name in sorted(before ^ after):
             channel = f"channel {name!r}" if scope.sees_channel(name) else "another team's channel"
             yield f"{channel} is {'now' if name in after else 'no longer'} notified about it, by the channels' rules"

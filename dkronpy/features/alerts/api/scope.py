@@ -31,13 +31,14 @@ class AlertScope(CallerScope):
 
     def may_read(self, text: str) -> bool:
         """Whether a text about the cluster, such as a warning, names no node or channel that is hidden."""
-        return self._unlimited or self._hidden_names.isdisjoint(_NAME_PATTERN.findall(text))
+        return self._unlimited or not any(map(self._is_hidden, _NAME_PATTERN.findall(text)))
+
+    def _is_hidden(self, name: str) -> bool:
+        return name in self._hidden_nodes or (name in self._mirror.table(CHANNELS) and not self.sees_channel(name))
 
     @cached_property
-    def _hidden_names(self) -> set[str]:
-        visible_nodes = {member.name for member in self.members}
-        nodes = {member.name for member in self._members()} - visible_nodes
-        return nodes | {name for name in self._mirror.table(CHANNELS) if not self.sees_channel(name)}
+    def _hidden_nodes(self) -> set[str]:
+        return {member.name for member in self._members()} - {member.name for member in self.members}
 
     def sees_silence(self, silence: Silence) -> bool:
         """Whether the caller sees at least one name in each of the silence's lists: jobs, nodes and channels."""

@@ -160,7 +160,9 @@ class FactGatherer:
         """Return the facts for a notification, without any that can't be read in time. With `separate`, each subject
         becomes a message of its own, so all subjects get details."""
         members = self.members()
-        silences = ActiveSilences(self.mirror.table(SILENCES), now)
+        own = {(subject.name,) for subject in notification.subjects}  # Only the jobs' acknowledgements are needed.
+        stored = self.mirror.table(SILENCES).items()
+        silences = ActiveSilences({id: silence for id, silence in stored if silence.value.jobs in own}, now)
         exclusions = self.mirror.compiler.exclusions
         current = (
             current_facts(one, self.mirror, members, silences, self.closed_ports) for one in notification.subjects

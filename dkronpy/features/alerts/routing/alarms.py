@@ -44,7 +44,7 @@ def evaluate_alarms(alerts: AlertState, batch: NotificationBatch) -> list[TimeNs
             OutageKind.FAULT, alarm.since, now, node=alarm.node, detail=alarm.text, ended=alarm.ended, title=alarm.title
         )
         subject = NotificationSubject(name, outage, urgent=name in URGENT_ALARMS)
-        for channel in cluster_recipients(alerts.outbox.channels, urgent=subject.urgent):
+        for channel in cluster_recipients(alerts.outbox.channel_index.general, urgent=subject.urgent):
             if name == f"channel/{channel}":
                 continue  # the alarm that a channel fails can't be delivered through that channel
             notified_at = reported.get((channel, name, alarm.since, 0), 0)
@@ -53,7 +53,7 @@ def evaluate_alarms(alerts: AlertState, batch: NotificationBatch) -> list[TimeNs
             elif (channel, name, alarm.since, alarm.ended) in reported:
                 continue  # the previous leader has already created this notification
             elif _should_notify_end(alerts, subject, channel, was_notified=notified_at > 0):
-                batch.subjects[channel, ""].append(subject)
+                batch.add((channel, ""), subject)
     return times
 
 
@@ -75,7 +75,7 @@ def _notify_open_alarm(
     if notified_at + DAY > now:
         return notified_at + DAY
     occasion = NotificationReason.REMINDER if notified_at else NotificationReason.NEWS
-    batch.subjects[channel, ""].append(replace(subject, occasion=occasion))
+    batch.add((channel, ""), replace(subject, occasion=occasion))
     return now + DAY
 
 

@@ -6,6 +6,8 @@ no effect on the jobs' notification logs, so the next leader repeats it."""
 
 from __future__ import annotations
 
+import math
+from itertools import repeat
 from typing import Final
 
 from msgspec.structs import replace
@@ -17,11 +19,16 @@ from dkronpy.features.alerts.routing.alarms import evaluate_alarms
 from dkronpy.features.alerts.routing.blocked import descendants_of_broken
 from dkronpy.features.alerts.routing.evaluation import JobEvaluation
 from dkronpy.features.alerts.state.alerts import AlertState
+from dkronpy.features.alerts.state.outbox import MAX_SUBJECTS
 from dkronpy.features.alerts.state.pending import NotificationBatch
 from dkronpy.features.alerts.state.silences import is_over, next_window, silent_until
+from dkronpy.util.work import IncrementalWork
 
 MAX_EVALUATIONS_PER_STEP: Final = 500
-"""This limit keeps a large batch from delaying scheduled runs."""
+MAX_NOTIFICATIONS_PER_STEP: Final = 100
+MAX_SUBJECTS_PER_STEP: Final = MAX_NOTIFICATIONS_PER_STEP * MAX_SUBJECTS
+"""These limits keep a large batch from delaying scheduled runs. A leader that blocked on it would even be replaced, and
+so would each next leader that repeated the batch."""
 
 
 def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
@@ -29,7 +36,7 @@ def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
     scheduler = alerts.scheduler
     pending = alerts.pending
     outbox = alerts.outbox
-    while outbox.deliveries:
+    for _ in range(min(len(outbox.deliveries), MAX_NOTIFICATIONS_PER_STEP)):
         delivery = outbox.deliveries.popleft()
         outbox.record_delivery(delivery, now)
         outbox.note_broken_again(delivery.id, scheduler.states)
@@ -40,6 +47,10 @@ def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
     if pending.batch is None and scheduler.cursor.notified == pending.last_batch_id and due is not None and due <= now:
         for id in [id for id, silence in pending.silences.items() if is_over(silence, now)]:
             _end_silence(alerts, id)
+        if not pending.last_batch_id:
+            # If the cursor had no id, the next leader would take this batch's first notifications for all of them.
+            pending.last_batch_id = 1
+            step.cursor = scheduler.cursor = replace(scheduler.cursor, notified=1)
         new_batch = pending.begin_batch(scheduler.states, now)
         # Jobs are taken from the end of the list, so this puts the dependents of broken jobs after the other jobs.
         new_batch.jobs = [*dict.fromkeys([*descendants_of_broken(scheduler, new_batch.jobs), *new_batch.jobs])]
@@ -52,7 +63,9 @@ def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
                 break
             _evaluate_job(alerts, step, batch, batch.jobs.pop())
         if not batch.jobs:
-            _make_notifications(alerts, batch)
+            batch.completion = batch.completion or _make_notifications(alerts, batch)
+            for _ in range(MAX_NOTIFICATIONS_PER_STEP):
+                next(batch.completion, None)
     _write_batch(alerts, step)
 
 
@@ -68,11 +81,11 @@ def _evaluate_job(alerts: AlertState, step: Step, batch: NotificationBatch, name
     for jobs, belongs in ((pending.open_jobs, evaluation.is_open), (pending.watched_jobs, evaluation.watched)):
         (jobs.add if belongs else jobs.discard)(name)
     if name in pending.awaiting_success:
-        for id, silence in list(pending.silences.items()):
+        for id, silence in pending.silence_index.of_job(name).items():
             # An acknowledgement (`taken`) needs no success to end: disabling the job ends it too.
             has_succeeded = (evaluation.state.last_success or 0) > silence.since
             is_settled = job is None or (not evaluation.is_unhealthy and (silence.taken or has_succeeded))
-            if silence.until_success and silence.job == name and is_settled:
+            if silence.until_success and is_settled:
                 _end_silence(alerts, id)
 
 
@@ -81,16 +94,20 @@ def _end_silence(alerts: AlertState, id: str) -> None:
     alerts.pending.to_delete.append(("silences", id))
 
 
-def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> None:
+def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> IncrementalWork[None]:
+    """Complete the batch, and yield once for each notification's worth of work."""
     pending = alerts.pending
     now = alerts.scheduler.now
     times = evaluate_alarms(alerts, batch)
     for silence in pending.silences.values():
         times += filter(None, (silent_until(silence, now) or next_window(silence, now), silence.until))
     pending.schedule_evaluation("", min(times, default=None))
-    for receiver, subjects in batch.subjects.items():
-        alerts.outbox.add(receiver, subjects, now)
-    alerts.outbox.prune(now)
+    for (receiver, team), subjects in batch.subjects.items():
+        for start in range(0, len(subjects), MAX_SUBJECTS_PER_STEP):
+            part = subjects[start : start + MAX_SUBJECTS_PER_STEP]
+            alerts.outbox.add(receiver, team, part, alerts.scheduler.now)
+            yield from repeat(None, math.ceil(len(part) / MAX_SUBJECTS))
+    yield from alerts.outbox.prune(now)
     pending.batch = None
     pending.last_batch_id = batch.id
 

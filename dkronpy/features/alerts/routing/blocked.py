@@ -19,7 +19,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.outages import is_awaiting_notification, is_covered, mark_relapse
 from dkronpy.features.alerts.state.alerts import AlertState
-from dkronpy.features.alerts.state.recipients import job_recipients, receiver_of
+from dkronpy.features.alerts.state.recipients import receiver_of
 from dkronpy.features.alerts.state.timing import meets_threshold
 
 _PROBLEM_PHRASES: Final = {
@@ -105,4 +105,4 @@ def _failure_receivers(alerts: AlertState, name: str) -> set[RecipientKey]:
     job = alerts.scheduler.known_job(name)
     if job is None or NotifyEvent.FAILURE not in job.notify.on:
         return set()
-    return {receiver_of(job, channel) for channel in job_recipients(job, alerts.outbox.channels)}
+    return {receiver_of(job, channel) for channel in alerts.outbox.channel_index.recipients(job)}

@@ -24,7 +24,7 @@ from dkronpy.features.alerts.state import recipients
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_NS, is_flap, update_flapping
 from dkronpy.features.alerts.state.pending import NotificationBatch
-from dkronpy.features.alerts.state.recipients import job_recipients, receiver_of
+from dkronpy.features.alerts.state.recipients import receiver_of
 from dkronpy.features.alerts.state.silences import quiet_until, silent_until
 from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS, meets_threshold, next_morning
 
@@ -323,7 +323,7 @@ class JobEvaluation:
         if invalid and self._outbox.channel(receiver[0]).default:  # the default channels stand in for invalid ones
             channel, reason = next(iter(invalid.items()))
             subject = replace(subject, instead_of=channel, undelivered=reason)
-        self._batch.subjects[receiver].append(subject)
+        self._batch.add(receiver, subject)
 
     def _make_subject(self, outage: Outage, flapping: Flapping | None = None) -> NotificationSubject:
         return NotificationSubject(
@@ -337,7 +337,7 @@ class JobEvaluation:
         )
 
     def _recipients(self) -> list[RecipientKey]:
-        return [receiver_of(self._job, channel) for channel in job_recipients(self._job, self._outbox.channels)]
+        return [receiver_of(self._job, channel) for channel in self._outbox.channel_index.recipients(self._job)]
 
     def _is_entry_valid(self, receiver: RecipientKey) -> bool:
         """Return whether a receiver's log entry is still valid. It is not if the channel was deleted. Nor is it if the

@@ -18,9 +18,11 @@ from dkronpy.core.model.outage import OWNER_CHANNEL, NotificationReason, OutageK
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, TimeNs
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
-from dkronpy.features.alerts.state.recipients import default_channels
+from dkronpy.features.alerts.state.notification_index import NotificationEntries, NotificationIndex
+from dkronpy.features.alerts.state.recipients import ChannelIndex, default_channels
 from dkronpy.features.alerts.state.silences import quiet_until
 from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS
+from dkronpy.util.work import IncrementalWork
 
 MAX_SUBJECTS: Final = 100
 MAX_KEPT_NOTIFICATIONS: Final = 500
@@ -59,14 +61,22 @@ class Outbox:
         self, channels: Mapping[str, Channel], notifications: Mapping[str, Notification], changed: Mapping[str, TimeNs]
     ) -> None:
         self.channels = dict(channels)
+        self._channel_index: ChannelIndex | None = None
         self.channel_edit_times = dict(changed)
         self.notifications = {id: notifications[id] for id in sorted(notifications)}
         """The notifications by id, oldest first."""
+        self._index = NotificationIndex(self.notifications)
         self.unwritten: dict[str, None] = {}
         """The ids of the new, changed or deleted notifications that remain to be committed, as an ordered set."""
         self.deliveries: deque[DeliveryResult] = deque()
         self.forwarded_jobs = [one.name for old in notifications.values() for one in old.subjects if one.instead_of]
         """The jobs whose messages went to default channels as a fallback, and that must be evaluated again."""
+
+    @property
+    def channel_index(self) -> ChannelIndex:
+        if self._channel_index is None:
+            self._channel_index = ChannelIndex(self.channels)
+        return self._channel_index
 
     def channel(self, name: str) -> Channel:
         """Return a channel. `owner` has no record, and gets the default settings."""
@@ -74,16 +84,16 @@ class Outbox:
 
     def set_channel(self, name: str, channel: Channel | None, now: TimeNs) -> None:
         """Apply a changed or deleted (None) channel. An edit may have repaired it, so retry its messages at once."""
+        self._channel_index = None
         if channel is None:
             self.channels.pop(name, None)
             self.give_up_deleted(now)
             return
         self.channels[name] = channel
         self.channel_edit_times[name] = now
-        for id, notification in self._waiting((name, ""), now):
-            if notification.attempts or notification.digest:
-                quiet_end = quiet_until(channel.quiet, now) if notification.digest else 0
-                self._put(id, replace(notification, not_before=max(quiet_end, now)))
+        for id, notification in _waiting(self._index.postponed((name, "")), now):
+            quiet_end = quiet_until(channel.quiet, now) if notification.digest else 0
+            self._put(id, replace(notification, not_before=max(quiet_end, now)))
 
     def give_up_deleted(self, now: TimeNs) -> None:
         """Give up what was to be sent to channels that no longer exist."""
@@ -95,8 +105,7 @@ class Outbox:
     def may_have_notified(self, job: str, since: TimeNs) -> bool:
         """Return whether a message about the job was sent at `since` or later, or still waits. A message shows the
         job's state at the time of sending."""
-        recent = (one for one in self.notifications.values() if not 0 < one.ended < since)
-        return any(subject.name == job for notification in recent for subject in notification.subjects)
+        return any(not 0 < one.ended < since for _, one in self._index.naming(job))
 
     def last_messages(self) -> dict[str, LastMessages]:
         """Return the newest message for each job and receiver, including unsent messages."""
@@ -110,58 +119,48 @@ class Outbox:
 
     def is_delayed(self, receiver: RecipientKey, key: str, now: TimeNs) -> bool:
         """Return whether a message about the job or alarm `key` waits because it was not urgent."""
-        return any(one.key == key and not one.urgent for _, old in self._waiting(receiver, now) for one in old.subjects)
+        waiting = _waiting(self._index.about(receiver, [key]), now)
+        return any(one.key == key and not one.urgent for _, old in waiting for one in old.subjects)
 
     def _put(self, id: str, notification: Notification | None) -> None:
+        self._index.update(id, self.notifications.get(id), notification)
         if notification is None:
             del self.notifications[id]
         else:
             self.notifications[id] = notification
         self.unwritten[id] = None
 
-    def _addressed_to(self, receiver: RecipientKey) -> list[tuple[str, Notification]]:
-        return [(id, one) for id, one in self.notifications.items() if _receiver(one) == receiver]
-
-    def _waiting(self, receiver: RecipientKey, now: TimeNs) -> list[tuple[str, Notification]]:
-        """Return the receiver's unsent notifications that can still be changed safely."""
-        soon = now + _SEND_MARGIN_NS
-        return [(id, one) for id, one in self._addressed_to(receiver) if not one.ended and one.not_before > soon]
-
     # ---- adding
 
-    def add(self, receiver: RecipientKey, subjects: Iterable[NotificationSubject], now: TimeNs) -> None:
-        """Queue subjects for a receiver, in separate notifications for each team. The new subjects replace waiting
-        subjects about the same job or alarm."""
+    def add(self, receiver: RecipientKey, team: str, subjects: Iterable[NotificationSubject], now: TimeNs) -> None:
+        """Queue one team's subjects for a receiver. They replace waiting subjects about the same job or alarm."""
         newest = {_topic(subject): subject for subject in subjects}
-        for id, notification in self._waiting(receiver, now):
+        for id, notification in _waiting(self._index.about(receiver, (key for key, _ in newest)), now):
             for old in notification.subjects:
                 if (topic := _topic(old)) in newest:
                     newest[topic] = _supersede(old, newest[topic])
             self._withdraw(id, newest)
-        by_team: dict[str, list[NotificationSubject]] = {}
-        for subject in newest.values():
-            by_team.setdefault(subject.team, []).append(subject)
-        for team, team_subjects in by_team.items():
-            self._add_for_team(receiver, team, team_subjects, now)
+        self._schedule(receiver, team, [*newest.values()], now)
 
-    def _add_for_team(self, receiver: RecipientKey, team: str, entries: list[NotificationSubject], now: TimeNs) -> None:
+    def _schedule(self, receiver: RecipientKey, team: str, entries: list[NotificationSubject], now: TimeNs) -> None:
         """Group subjects by the time when they may be sent (0 for now). Quiet hours, the channel's hourly limit, and a
         recent message about the same cause can each delay a subject."""
         channel = self.channel(receiver[0])
         quiet_end = quiet_until(channel.quiet, now)
-        recent = self._recent_by_owner(receiver, team, now)
+        owners = {subject.owner for subject in entries if _is_rate_limited(subject)}
+        recent = {owner: self._recent_times(receiver, team, owner, now) for owner in owners}
         by_time: dict[TimeNs, list[NotificationSubject]] = {}
-        grouped = self._grouping_deadlines(receiver, team, now)
+        grouped = self._grouping_deadlines(receiver, team, now) if any(map(_cause_key, entries)) else {}
         limited: set[TimeNs] = set()
         for subject in entries:
-            times = recent.get(subject.owner, ()) if _is_rate_limited(subject) else ()
+            times = recent[subject.owner] if _is_rate_limited(subject) else ()
             limited_until = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
             at_once = subject.urgent or (channel.keeps_incidents and subject.is_ended_or_acknowledged)
             time = max(quiet_end, limited_until) or grouped.get(_cause_key(subject), 0)
             by_time.setdefault(0 if at_once else time, []).append(subject)
             limited.add(limited_until)
         for time, group in by_time.items():
-            used = (len(recent.get(subject.owner, ())) for subject in group if _is_rate_limited(subject))
+            used = (len(recent[subject.owner]) for subject in group if _is_rate_limited(subject))
             last = channel.limit > 1 and channel.limit - 1 in used
             digest = 0 < quiet_end == time
             blank = Notification(receiver[0], now, (), receiver[1], last=last, not_before=time, digest=digest)
@@ -176,24 +175,24 @@ class Outbox:
         if len(remaining) < len(notification.subjects) and (remaining or not notification.more):
             self._put(id, replace(notification, subjects=remaining) if remaining else None)
 
-    def _recent_by_owner(self, receiver: RecipientKey, team: str, now: TimeNs) -> dict[str, list[TimeNs]]:
-        """Return, by job owner, the creation times of the team's notifications that count towards the hourly limit."""
-        recent: dict[str, list[TimeNs]] = {}
-        for _, notification in self._addressed_to(receiver):
-            if notification.made > now - HOUR and notification.team == team:
-                for owner in {subject.owner for subject in notification.subjects if _is_rate_limited(subject)}:
-                    recent.setdefault(owner, []).append(notification.made)
-        return recent
+    def _recent_times(self, receiver: RecipientKey, team: str, owner: str, now: TimeNs) -> list[TimeNs]:
+        """Return the creation times of the notifications that count towards a job owner's hourly limit."""
+        return [
+            notification.made
+            for _, notification in self._index.of_owner(receiver, team, owner)
+            if notification.made > now - HOUR
+            and any(subject.owner == owner and _is_rate_limited(subject) for subject in notification.subjects)
+        ]
 
     def _grouping_deadlines(self, receiver: RecipientKey, team: str, now: TimeNs) -> dict[_CauseKey | None, TimeNs]:
         """Return until when further messages are collected, for each cause that was recently sent to the receiver."""
         times: dict[_CauseKey | None, TimeNs] = {}
-        for _, notification in self._addressed_to(receiver):
+        for _, notification in self._index.of_team(receiver, team):
             is_being_sent = not notification.ended and now - MINUTE < notification.not_before <= now + _SEND_MARGIN_NS
             sent = now if is_being_sent else 0
             if notification.sent:
                 sent = notification.ended
-            if sent + HOUR > now and notification.team == team:
+            if sent + HOUR > now:
                 for cause in filter(None, map(_cause_key, notification.subjects)):
                     times[cause] = max(times.get(cause, 0), sent + (HOUR if cause.is_recovery else MESSAGE_SPACING_NS))
         return {cause: time for cause, time in times.items() if time > now}
@@ -203,9 +202,9 @@ class Outbox:
     ) -> tuple[str, Notification] | None:
         """Return a waiting notification of the team to which subjects can be added. It either waits until about `time`,
         or is about one of the `owners`, who have reached the hourly limit."""
-        for id, old in reversed(self._waiting(receiver, now)):
+        for id, old in reversed(_waiting(self._index.of_team(receiver, team), now)):
             same_wait = time - MINUTE < old.not_before <= time or any(one.owner in owners for one in old.subjects)
-            if same_wait and old.team == team and not old.attempts:
+            if same_wait and not old.attempts:
                 return id, old
         return None
 
@@ -228,18 +227,22 @@ class Outbox:
         """Return an id that sorts after all others."""
         return str(max(made, int(next(reversed(self.notifications), 0)) + 1))
 
-    def prune(self, now: TimeNs) -> None:
+    def prune(self, now: TimeNs) -> IncrementalWork[None]:
         """Delete expired notifications that were sent or given up. If too many remain, delete the oldest notifications
-        of the team that has the most."""
-        counts = Counter[str]()
+        of the team and channel that have the most. Alarms count separately, because only these records say who knows
+        of an alarm."""
+        counts = Counter[tuple[str, str, bool]]()
         newer_count = dict[str, int]()
         for id, notification in reversed(self.notifications.items()):
             if notification.ended:
-                newer_count[id] = counts[notification.team]
-                counts[notification.team] += 1
+                has_alarm = not all(subject.outage.concerns_job for subject in notification.subjects)
+                kind = notification.team, notification.channel, has_alarm
+                newer_count[id] = counts[kind]
+                counts[kind] += 1
         for index, id in enumerate(sorted(newer_count, key=newer_count.__getitem__)):
             if index >= MAX_KEPT_NOTIFICATIONS or self.notifications[id].made < now - RETENTION_NS:
                 self._put(id, None)
+                yield
 
     # ---- results
 
@@ -263,11 +266,11 @@ class Outbox:
             return
         # Older unsent messages about the same jobs are out of date now.
         sent_topics = {_topic(subject) for subject in old.subjects}
-        for other, notification in self._addressed_to(_receiver(old)):
+        for other, notification in self._index.about(_receiver(old), (key for key, _ in sent_topics)):
             if other < id and not notification.ended:
                 self._withdraw(other, sent_topics)
         # The receiver works again, so its other failed notifications needn't wait for their retry times.
-        for other, notification in self._waiting(_receiver(old), now):
+        for other, notification in _waiting(self._index.postponed(_receiver(old)), now):
             if notification.attempts:
                 self._put(other, replace(notification, not_before=at))
 
@@ -291,10 +294,11 @@ class Outbox:
             for subject in failed.subjects
             if subject.outage.concerns_job and not _is_good_news(subject) and not subject.instead_of
         ]
-        names = [name for name in default_channels(self.channels) if name not in (failed.channel, *failed.offered_to)]
+        defaults = default_channels(self.channel_index.general)
+        names = [name for name in defaults if name not in (failed.channel, *failed.offered_to)]
         for name in names:
             new = self._news_for(name, subjects, failed.made)
-            self.add((name, ""), new, now)
+            self.add((name, ""), failed.team, new, now)
             self.forwarded_jobs += [subject.name for subject in new]
             if new and failed.more:
                 self._count_unlisted(name, failed)
@@ -303,7 +307,7 @@ class Outbox:
     def _news_for(self, channel: str, subjects: list[NotificationSubject], since: TimeNs) -> list[NotificationSubject]:
         """Return the subjects that suit a channel, except any that it has received since `since` or is about to."""
         known: dict[tuple[str, bool], int] = {}
-        for _, other in self._addressed_to((channel, "")):
+        for _, other in self._index.about((channel, ""), (subject.key for subject in subjects)):
             for subject in () if 0 < other.ended < since else other.subjects:
                 known[_topic(subject)] = max(known.get(_topic(subject), 0), subject.outage.due)
         if self.channels[channel].keeps_incidents:
@@ -312,10 +316,16 @@ class Outbox:
 
     def _count_unlisted(self, channel: str, failed: Notification) -> None:
         """Add the number of unlisted jobs in a forwarded notification to the default channel's new notification."""
-        for id, notification in reversed(self._addressed_to((channel, ""))):
-            if id in self.unwritten and not notification.ended and notification.team == failed.team:
+        for id, notification in reversed(self._index.of_team((channel, ""), failed.team)):
+            if id in self.unwritten and not notification.ended:
                 self._put(id, replace(notification, more=notification.more + failed.more))
                 return
+
+
+def _waiting(notifications: NotificationEntries, now: TimeNs) -> NotificationEntries:
+    """Return the unsent notifications that can still be changed safely."""
+    soon = now + _SEND_MARGIN_NS
+    return [(id, one) for id, one in notifications if not one.ended and one.not_before > soon]
 
 
 def _is_good_news(subject: NotificationSubject) -> bool:
@@ -368,7 +378,12 @@ def due_in_send_order(unsent: Mapping[str, Notification], now: TimeNs) -> Iterat
             if earlier.isdisjoint(topics):
                 due.append((id, notification))
             earlier |= topics
-    yield from sorted(due, key=lambda entry: min(map(_severity_key, entry[1].subjects)))
+    yield from sorted(due, key=lambda entry: severity_of(entry[1]))
+
+
+def severity_of(notification: Notification) -> tuple[bool, ...]:
+    """Return a sort key that puts the most severe notification first."""
+    return min(map(_severity_key, notification.subjects))
 
 
 def _severity_key(subject: NotificationSubject) -> tuple[bool, ...]:

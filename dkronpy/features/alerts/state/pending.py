@@ -19,9 +19,11 @@ from dkronpy.features.alerts.model.notification import Alarm, Notification, Noti
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.state.outbox import LastMessages
 from dkronpy.features.alerts.state.silences import SilenceIndex, find_active_silence
+from dkronpy.util.work import IncrementalWork
 
 _FIRST_BATCH_DELAY_NS: Final = 10 * SECOND
 """How long a new leader lets the nodes connect before it judges which nodes are away."""
+_SubjectsByTeam = dict[tuple[RecipientKey, str], list[NotificationSubject]]
 
 
 @dataclass(slots=True)
@@ -34,7 +36,13 @@ class NotificationBatch:
     """The jobs that remain to be evaluated, in reverse order."""
     last_messages: Mapping[str, LastMessages] = field(default_factory=dict[str, LastMessages])
     """The newest messages about each job when the batch began."""
-    subjects: dict[RecipientKey, list[NotificationSubject]] = field(default_factory=lambda: defaultdict(list))
+    subjects: _SubjectsByTeam = field(default_factory=lambda: defaultdict(list))
+    """What each receiver is told about each team. Teams get separate notifications."""
+    completion: IncrementalWork[None] | None = None
+    """The work that remains once all jobs are evaluated."""
+
+    def add(self, receiver: RecipientKey, subject: NotificationSubject) -> None:
+        self.subjects[receiver, subject.team].append(subject)
 
 
 class PendingAlerts:
@@ -58,10 +66,9 @@ class PendingAlerts:
         """The open jobs whose next failure needs another evaluation."""
         self.incident_owners: dict[str, str] = {}
         """The present names of renamed jobs, by the names of the incidents that they had open at the last `load`."""
-        self.awaiting_success: set[str] = set()
+        self.awaiting_success = {silence.job for silence in silences.values() if silence.until_success}
         """Jobs whose next success may end a silence."""
-        self._silence_index: SilenceIndex
-        self._index_silences()
+        self.silence_index = SilenceIndex(silences)
         self._evaluation_times: dict[str, TimeNs] = {}
         """The time of each job's next evaluation. The key "" stands for alarms and silences."""
         self._heap: list[tuple[TimeNs, str]] = []
@@ -117,7 +124,9 @@ class PendingAlerts:
         if self.silences.get(id) == silence:
             return
         changed = self.silences.pop(id) if silence is None else self.silences.setdefault(id, silence)
-        self._index_silences()
+        self.silence_index.update(changed.job, id, self.silences.get(id))
+        is_awaited = any(one.until_success for one in self.silence_index.of_job(changed.job).values())
+        (self.awaiting_success.add if is_awaited else self.awaiting_success.discard)(changed.job)
         self.jobs.update(dict.fromkeys((changed.job,) if changed.job else self.open_jobs))
         self._start_batch_by(now)
 
@@ -169,10 +178,6 @@ class PendingAlerts:
 
     # ---- silences
 
-    def _index_silences(self) -> None:
-        self.awaiting_success = {silence.job for silence in self.silences.values() if silence.until_success}
-        self._silence_index = SilenceIndex(self.silences)
-
     def find_silence(self, subject: NotificationSubject, channel: str, now: TimeNs) -> Silence | None:
         """Return a silence that suppresses messages about a job or alarm now, preferably an acknowledgement."""
         if subject.outage.concerns_job:
@@ -182,7 +187,7 @@ class PendingAlerts:
             node = node_of_alarm(subject.name)
             job = ""
             nodes = (node,) if node else ()
-        return find_active_silence(self._silence_index.candidates(subject.name).values(), job, nodes, channel, now)
+        return find_active_silence(self.silence_index.candidates(subject.name).values(), job, nodes, channel, now)
 
     def is_silenced(self, notification: Notification, now: TimeNs) -> bool:
         """Return whether all of a waiting notification is about failures that have been silenced since."""

@@ -3,13 +3,14 @@ the job's `owner_email`."""
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
 from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.model.outage import OWNER_CHANNEL, Urgency
 from dkronpy.features.alerts.model.channel import Channel, Receives, RoutingRule
+from dkronpy.util.prefix_index import PrefixIndex, prefix_of
 
 
 def job_recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
@@ -68,3 +69,40 @@ def rule_matches(rule: RoutingRule, job: Job) -> bool:
         and (not rule.groups or not set(rule.groups).isdisjoint(job.concurrency_groups))
         and (not rule.owner or rule.owner == job.owner)
     )
+
+
+class ChannelIndex:
+    """Narrows the channels down for a job, because each customer may have a channel. Build a new one if they change."""
+
+    def __init__(self, channels: Mapping[str, Channel]) -> None:
+        self._channels = channels
+        self._positions = {name: position for position, name in enumerate(channels)}
+        self.general = {name: one for name, one in channels.items() if one.default or one.receives or one.cluster}
+        """The channels that may be notified although no job or rule names them."""
+        self._by_rule = PrefixIndex[str, str]()
+        for name, channel in channels.items():
+            for rule in channel.rules:
+                self._by_rule.add(name, _conditions_of(rule))
+
+    def candidates(self, job: Job) -> dict[str, Channel]:
+        """Return the channels that `job_recipients` needs for this job, in their original order."""
+        texts = [("name", job.name), *_exact_texts(job), *(("group", group) for group in job.concurrency_groups)]
+        names = {name for field, text in texts for name in self._by_rule.find(field, text)}
+        names.update(self.general, filter(self._channels.__contains__, job.notify.to or ()))
+        return {name: self._channels[name] for name in sorted(names, key=self._positions.__getitem__)}
+
+    def recipients(self, job: Job) -> list[str]:
+        return job_recipients(job, self.candidates(job))
+
+
+def _conditions_of(rule: RoutingRule) -> list[set[tuple[str, str]]]:
+    names = {("name", prefix_of(pattern)) for pattern in rule.jobs or "*"}
+    groups = {("group", group) for group in rule.groups}
+    return [*({text} for text in _exact_texts(rule)), *filter(None, (groups, names))]
+
+
+def _exact_texts(source: Job | RoutingRule) -> Iterator[tuple[str, str]]:
+    if source.owner:
+        yield "owner", source.owner
+    for field, table in (("tags", source.tags), ("metadata", source.metadata)):
+        yield from ((f"{field}.{key}", value) for key, value in table.items())

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from functools import lru_cache, partial
 
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.planner.timing.exclusions import cached_blackout_spans
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.util.prefix_index import PrefixIndex, prefix_of
 
 
 def silent_until(silence: Silence, now: TimeNs) -> TimeNs | None:
@@ -38,17 +38,39 @@ class SilenceIndex:
 
     def __init__(self, silences: Mapping[str, Silence]) -> None:
         self._by_job: dict[str, dict[str, Silence]] = {}
-        for id, silence in sorted(silences.items(), key=lambda item: not item[1].taken):
-            self._by_job.setdefault(silence.job, {})[id] = silence
-        self._general = self._by_job.pop("", {})
-        self._names = {name for silence in self._general.values() for name in silence.jobs or "*"}
-        patterns = [name for name in self._names if "*" in name]
-        self._matches = lru_cache(maxsize=1024)(partial(matches_any_pattern, patterns=patterns))
+        """The general silences, which don't name exactly one job, are under ""."""
+        self._by_pattern: PrefixIndex[None, tuple[int, str, str]] | None = None
+        """The position and the id of each general silence, with one of its patterns."""
+        for id, silence in silences.items():
+            self.update(silence.job, id, silence)
+
+    def update(self, job: str, id: str, silence: Silence | None) -> None:
+        """Add or delete (None) a silence whose `job` this is."""
+        if silence is not None:
+            self._by_job.setdefault(job, {})[id] = silence
+        elif len(self._by_job[job]) > 1:
+            del self._by_job[job][id]
+        else:
+            del self._by_job[job]
+        if not job:
+            self._by_pattern = None
+
+    def of_job(self, name: str) -> dict[str, Silence]:
+        """Return the silences that name only this job by id, acknowledgements first."""
+        own = self._by_job.get(name) if name else None
+        return dict(sorted(own.items(), key=lambda item: not item[1].taken)) if own else {}
 
     def candidates(self, name: str) -> dict[str, Silence]:
         """Return the silences by id: acknowledgements, then the job's other silences, then the general silences."""
-        own = self._by_job.get(name, {})
-        return own | self._general if name in self._names or self._matches(name) else own
+        if not (general := self._by_job.get("")):
+            return self.of_job(name)
+        if self._by_pattern is None:
+            self._by_pattern = PrefixIndex()
+            for position, (id, silence) in enumerate(general.items()):
+                for pattern in silence.jobs or "*":
+                    self._by_pattern.add((position, id, pattern), [[(None, prefix_of(pattern))]])
+        found = sorted(self._by_pattern.find(None, name))
+        return self.of_job(name) | {id: general[id] for _, id, pattern in found if matches_any_pattern(name, [pattern])}
 
 
 def find_active_silence(

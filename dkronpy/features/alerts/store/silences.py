@@ -77,7 +77,7 @@ class ActiveSilences:
 
     def acknowledgement(self, job: str) -> Silence | None:
         """Return the silence with which a user has acknowledged the job's failure."""
-        return next((silence for silence in self._index.candidates(job).values() if silence.taken), None)
+        return next((silence for silence in self._index.of_job(job).values() if silence.taken), None)
 
 
 # ---- Creating and ending silences.

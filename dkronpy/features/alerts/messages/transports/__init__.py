@@ -77,5 +77,6 @@ class ChannelTransport(ABC):
 
 
 def transport_class(kind: str) -> type[ChannelTransport]:
-    import_module(f"{__name__}.{kind}")  # defining the subclass registers it
+    if kind not in _TRANSPORTS_BY_KIND:
+        import_module(f"{__name__}.{kind}")  # defining the subclass registers it
     return _TRANSPORTS_BY_KIND[kind]

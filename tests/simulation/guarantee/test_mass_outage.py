@@ -1,0 +1,118 @@
+"""The jobs of many customers fail at once. No step may grow with their number, or each leader would be replaced."""
+
+from __future__ import annotations
+
+from collections import Counter
+from unittest.mock import Mock
+
+import pytest
+
+from dkronpy.core.model.auth.roles import Role, RoleLevel
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.outage import NotifySettings
+from dkronpy.core.values.units import MINUTE, SECOND
+from dkronpy.features.alerts.model.channel import RoutingRule
+from dkronpy.features.alerts.routing import batch
+from dkronpy.features.alerts.state import outbox, recipients
+from tests.conftest import seeds
+from tests.simulation.watched import Watched
+
+NAMES = [f"customer-{number:02}" for number in range(30)]
+TICK = 5 * SECOND
+
+
+@pytest.fixture(autouse=True)
+def small_steps(monkeypatch) -> None:
+    monkeypatch.setattr(batch, "MAX_NOTIFICATIONS_PER_STEP", 4)
+
+
+def add_failing_jobs(world: Watched, by: str) -> None:
+    for name in NAMES:
+        if by == "channel":
+            world.channel(name, rules=(RoutingRule(jobs=(f"{name}*",)),))
+        elif by == "team":
+            world.role(Role(name, RoleLevel.VIEWER, jobs=(name,)))
+        notify = NotifySettings(to=("owner",) if by == "owner" else None)
+        world.put(Job(name, schedule="0 * * * * *", owner_email=f"{name}@example.com", notify=notify))
+    world.duration, world.fail_rate = 0, 1.0
+
+
+def count_reports(world: Watched) -> Counter[str]:
+    return Counter(subject.name for _, message in world.received for subject in message.subjects)
+
+
+@pytest.mark.parametrize("by", ["owner", "channel", "team"])
+def test_each_customer_is_notified_once_in_steps_of_limited_size(monkeypatch, by) -> None:
+    world = Watched()
+    add_failing_jobs(world, by)
+    world.take_lead()
+    matches = Mock(wraps=recipients.rule_matches)
+    monkeypatch.setattr(recipients, "rule_matches", matches)
+    step, growth = world.step, []
+
+    def measured_step() -> bool:
+        before = len(world.alerts.outbox.notifications)
+        has_worked = step()
+        growth.append(len(world.alerts.outbox.notifications) - before)
+        return has_worked
+
+    monkeypatch.setattr(world, "step", measured_step)
+    world.run(3 * MINUTE, TICK)
+    assert len(world.received) == len(NAMES)
+    assert count_reports(world) == Counter(NAMES)
+    assert max(growth) == 4
+    assert all(rule.jobs == (f"{job.name}*",) for (rule, job), _ in matches.call_args_list)
+
+
+def test_a_huge_outage_reaches_one_channel_in_parts(monkeypatch) -> None:
+    monkeypatch.setattr(batch, "MAX_SUBJECTS_PER_STEP", 12)
+    world = Watched()
+    add_failing_jobs(world, "default")
+    world.run(3 * MINUTE, TICK)
+    assert [*map(len, world.said())] == [12, 12, 6]
+    assert count_reports(world) == Counter(NAMES)
+
+
+@pytest.mark.parametrize("by", ["owner", "channel", "team"])
+@pytest.mark.parametrize("seed", seeds(2, full=20))
+def test_leaders_that_die_within_a_batch_leave_no_customer_out(seed, by) -> None:
+    world = Watched(seed, faults=True)
+    add_failing_jobs(world, by)
+    world.run(3 * MINUTE)
+    world.faults = False
+    world.run(2 * MINUTE, TICK)
+    assert sorted(count_reports(world)) == NAMES
+    world.fail_rate = 0.0
+    world.run(10 * MINUTE, TICK)
+    has_recovered = {subject.name: subject.ended > 0 for _, message in world.received for subject in message.subjects}
+    assert has_recovered == dict.fromkeys(NAMES, True)
+
+
+def test_the_very_first_batch_survives_a_change_of_leader() -> None:
+    class DiesOnce(Watched):
+        def step(self) -> bool:
+            if self.leaders == 1 and self.store.notifications and self.scheduler is not None:
+                assert len(self.store.notifications) < len(NAMES)
+                self.crash()
+            return super().step()
+
+    world = DiesOnce()
+    add_failing_jobs(world, "owner")
+    world.run(5 * MINUTE, TICK)
+    assert world.leaders == 2
+    assert sorted(count_reports(world)) == NAMES
+
+
+def test_mails_to_many_owners_do_not_make_the_leader_forget_who_knows_of_an_alarm(monkeypatch) -> None:
+    monkeypatch.setattr(outbox, "MAX_KEPT_NOTIFICATIONS", 10)
+    world = Watched()
+    world.take_lead()
+    world.raise_alarm("disk/n1", "The disk is full.")
+    world.run(MINUTE, TICK)
+    add_failing_jobs(world, "owner")
+    world.run(3 * MINUTE, TICK)
+    for _ in range(2):  # Each edit starts a batch, which prunes the notifications.
+        world.channel("other")
+        world.run(MINUTE, TICK)
+    assert len(world.store.notifications) == 10
+    assert len(world.said()) == 1
