@@ -4,6 +4,7 @@
 
 With `owner`, each job mails its own owner. With `channel`, each has its own webhook, which a rule selects. With `team`,
 each has its own role and all share one webhook. One more job fires each second, to show whether scheduling goes on.
+The measured time includes the runs and a `notify-after` of 10 seconds.
 """
 
 from __future__ import annotations
