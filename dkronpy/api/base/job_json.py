@@ -136,7 +136,7 @@ class JobJsonCache:
     def jobs(self, visibility: Visibility | None = None) -> list[Versioned[Job]]:
         """Return all jobs, or those that are visible, sorted by name."""
         jobs = self._mirror.jobs if visibility is None else visibility.jobs
-        if len(jobs) < len(self._mirror.jobs) / 10:  # Sorting a team's few names is faster than passing over all.
+        if len(jobs) < len(self._mirror.jobs) / 10:  # Sorting a team's few names is faster than scanning all names.
             return [jobs[name] for name in sorted(jobs)]
         return [*filter(None, map(jobs.get, self._mirror.job_index.sorted_names))]
 

@@ -45,7 +45,7 @@ class _SendTurn(NamedTuple):
 
     is_retry: bool
     severity: tuple[bool, ...]
-    """Empty for a retry, or severe messages that keep failing could starve the other retries."""
+    """Empty for a retry. Otherwise, severe messages that keep failing could starve the other retries."""
     others_ahead: int
     """How many turns of the same channel and team were waiting. It makes channels and teams alternate."""
     not_before: TimeNs

@@ -31,7 +31,7 @@ _NAME: Final = _Field("name")
 
 
 def _conditions_of(role: Role) -> dict[_Field, tuple[str, ...]]:
-    """Return the role's patterns for each field that it restricts, and at least for one."""
+    """Return the role's patterns for each field that it restricts. A role for all jobs matches every name."""
     conditions = {_NAME: tuple(role.jobs), _Field("owner"): tuple(role.owners)}
     conditions |= {_Field("metadata", key): (pattern,) for key, pattern in role.metadata.items()}
     return {field: patterns for field, patterns in conditions.items() if patterns} or {_NAME: ("*",)}

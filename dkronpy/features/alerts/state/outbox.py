@@ -147,8 +147,8 @@ class Outbox:
         recent message about the same cause can each delay a subject."""
         channel = self.channel(receiver[0])
         quiet_end = quiet_until(channel.quiet, now)
-        owners = {subject.owner for subject in entries if _is_rate_limited(subject)}
-        recent = {owner: self._recent_times(receiver, team, owner, now) for owner in owners}
+        all_owners = {subject.owner for subject in entries if _is_rate_limited(subject)}
+        recent = {owner: self._recent_times(receiver, team, owner, now) for owner in all_owners}
         by_time: dict[TimeNs, list[NotificationSubject]] = {}
         grouped = self._grouping_deadlines(receiver, team, now) if any(map(_cause_key, entries)) else {}
         limited: set[TimeNs] = set()
@@ -383,7 +383,7 @@ def due_in_send_order(unsent: Mapping[str, Notification], now: TimeNs) -> Iterat
 
 def severity_of(notification: Notification) -> tuple[bool, ...]:
     """Return a sort key that puts the most severe notification first."""
-    return min(map(_severity_key, notification.subjects))
+    return min(map(_severity_key, notification.subjects), default=())
 
 
 def _severity_key(subject: NotificationSubject) -> tuple[bool, ...]:

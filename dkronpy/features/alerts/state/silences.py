@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
 
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.names import matches_any_pattern
@@ -10,6 +11,8 @@ from dkronpy.core.planner.timing.exclusions import cached_blackout_spans
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.util.prefix_index import PrefixIndex, prefix_of
+
+_MAX_CACHED_NAMES: Final = 1024
 
 
 def silent_until(silence: Silence, now: TimeNs) -> TimeNs | None:
@@ -41,11 +44,13 @@ class SilenceIndex:
         """The general silences, which don't name exactly one job, are under ""."""
         self._by_pattern: PrefixIndex[None, tuple[int, str, str]] | None = None
         """The position and the id of each general silence, with one of its patterns."""
+        self._general_by_name: dict[str, dict[str, Silence]] = {}
+        """A cache, because the index can't rule out patterns that begin with a wildcard."""
         for id, silence in silences.items():
             self.update(silence.job, id, silence)
 
     def update(self, job: str, id: str, silence: Silence | None) -> None:
-        """Add or delete (None) a silence whose `job` this is."""
+        """Add a silence, or delete it with None. `job` is the value of `Silence.job`."""
         if silence is not None:
             self._by_job.setdefault(job, {})[id] = silence
         elif len(self._by_job[job]) > 1:
@@ -54,9 +59,10 @@ class SilenceIndex:
             del self._by_job[job]
         if not job:
             self._by_pattern = None
+            self._general_by_name.clear()
 
     def of_job(self, name: str) -> dict[str, Silence]:
-        """Return the silences that name only this job by id, acknowledgements first."""
+        """Return the silences that name only this job, by id, with acknowledgements first."""
         own = self._by_job.get(name) if name else None
         return dict(sorted(own.items(), key=lambda item: not item[1].taken)) if own else {}
 
@@ -64,13 +70,20 @@ class SilenceIndex:
         """Return the silences by id: acknowledgements, then the job's other silences, then the general silences."""
         if not (general := self._by_job.get("")):
             return self.of_job(name)
+        if name not in self._general_by_name:
+            if len(self._general_by_name) >= _MAX_CACHED_NAMES:
+                self._general_by_name.clear()
+            self._general_by_name[name] = self._find_general(general, name)
+        return self.of_job(name) | self._general_by_name[name]
+
+    def _find_general(self, general: Mapping[str, Silence], name: str) -> dict[str, Silence]:
         if self._by_pattern is None:
             self._by_pattern = PrefixIndex()
             for position, (id, silence) in enumerate(general.items()):
                 for pattern in silence.jobs or "*":
                     self._by_pattern.add((position, id, pattern), [[(None, prefix_of(pattern))]])
         found = sorted(self._by_pattern.find(None, name))
-        return self.of_job(name) | {id: general[id] for _, id, pattern in found if matches_any_pattern(name, [pattern])}
+        return {id: general[id] for _, id, pattern in found if matches_any_pattern(name, [pattern])}
 
 
 def find_active_silence(

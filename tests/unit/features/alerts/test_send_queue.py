@@ -106,3 +106,10 @@ async def test_receivers_that_hang_give_their_slots_back() -> None:
     waiting = {str(number): about(str(number)) for number in range(2 * send_queue.SLOTS + 1)}
     async with delivering(waiting) as receivers:
         assert {await receivers.begun.get() for _ in waiting} == waiting.keys()
+
+
+async def test_a_notification_without_subjects_does_not_stop_the_others() -> None:
+    empty = Notification("ops", 1, ())
+    async with delivering({"1": empty, "2": about("a", "ops")}) as receivers:
+        receivers.silenced.append(empty)  # The leader counts such a notification as silenced.
+        assert await receivers.begun.get() == "2"
