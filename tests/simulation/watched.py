@@ -11,7 +11,8 @@ from dkronpy.core.model.outage import OutageKind
 from dkronpy.features.alerts.model.channel import Channel, Mail
 from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.features.alerts.state.outbox import DeliveryResult, due_in_send_order
+from dkronpy.features.alerts.state.outbox import DeliveryResult
+from dkronpy.features.alerts.state.send_order import due_in_send_order
 from tests.simulation.world import SECOND, SimulatedNode, World
 
 MAIL = Mail(("ops@example.com",))
@@ -72,8 +73,8 @@ class Watched(World):
             if notification.channel == channel
         ]
 
-    def raise_alarm(self, name: str, text: str, node: str = "") -> None:
-        self._set_alarm(name, Alarm(text, self.now, "n1", node))
+    def raise_alarm(self, name: str, text: str, node: str = "", *, lasted: int = 0) -> None:
+        self._set_alarm(name, Alarm(text, self.now - lasted, "n1", node))
 
     def end_alarm(self, name: str) -> None:
         self._set_alarm(name, msgspec.structs.replace(self.store.alarms[name], ended=self.now))

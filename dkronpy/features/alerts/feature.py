@@ -15,7 +15,7 @@ from dkronpy.features.alerts.api.channels import ChannelRoutes, channel_faults
 from dkronpy.features.alerts.api.hooks import AlertHooks
 from dkronpy.features.alerts.api.notifications import NotificationRoutes
 from dkronpy.features.alerts.api.recipients import RecipientRoutes
-from dkronpy.features.alerts.api.silences import SilenceCache, SilenceRoutes
+from dkronpy.features.alerts.api.silences import SilenceRoutes
 from dkronpy.features.alerts.api.untagged import UntaggedRoutes
 from dkronpy.features.alerts.kinds import ALERT_RECORD_KINDS, CHANNELS, SILENCES
 from dkronpy.features.alerts.messages.gathering import FactGatherer
@@ -25,6 +25,7 @@ from dkronpy.features.alerts.metrics import AlertGauges
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.state.outbox import DeliveryResult
 from dkronpy.features.alerts.store.alarms import AlarmWriter
+from dkronpy.features.alerts.store.caches import ChannelCache, SilenceCache
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.features.alerts.store.silences import SilenceWriter
 from dkronpy.features.alerts.task import AlertTask
@@ -47,24 +48,24 @@ class AlertsFeature(Feature):
         self.channels = ChannelWriter(catalog.store, mirror, host.now, catalog.cipher, catalog.hooks)
         catalog.encrypted_writers.append(self.channels)
         self.silences = SilenceWriter(catalog.store, mirror, host.now, catalog.links)
-        self.active_silences = SilenceCache(mirror, host.local_now)
+        active = self.active_silences = SilenceCache(mirror, host.local_now)
+        channel_index = ChannelCache(mirror)
         mirror.subscribe(self._compile_quiet_times, SILENCES, CHANNELS)
         self.alarms = AlarmWriter(catalog.store, mirror, host.now)
         self.report_receivers: Callable[[Settings, Job], Iterable[str]] = lambda _settings, _job: ()
         """Returns the receivers of a job's per-execution reports, which use no channel. `ReportsFeature` sets this."""
         edits = catalog.jobs.list_edits
-        gatherer = FactGatherer(
-            mirror, host.history, host.members, edits, self.silences.acknowledge_path, host.checks, host.closed_ports
-        )
+        link = self.silences.acknowledge_path
+        gatherer = FactGatherer(mirror, host.history, active, host.members, edits, link, host.checks, host.closed_ports)
         decrypt = self.channels.decrypt_channel
         self.messenger = Messenger(host.settings, gatherer, mirror.table(CHANNELS), decrypt, host.local_now)
-        self.output_mailer = OutputMailer(host.settings, mirror, decrypt, host.local_now)
+        self.output_mailer = OutputMailer(host.settings, mirror, channel_index, active, decrypt, host.local_now)
         fetch_faults = partial(fault_rpc.fetch_faults, host.dialer, name, host.rpc_keys)
         poller = HealthPoller(name, host.nodes, host.all_faults, fetch_faults)
         self._watchdog = Watchdog(host, poller, self.alarms, self.messenger.try_send)
         host.metrics.registry.register(AlertGauges(host.is_leader, mirror, host.nodes, host.local_now))
 
-        self.api_hooks = [AlertHooks(mirror, self.active_silences)]
+        self.api_hooks = [AlertHooks(mirror, channel_index, active)]
         self.term_tasks = [partial(AlertTask, self._send_news)]
         self.checks = [*cluster_checks(host), *self._watchdog.checks()]
         self.tasks = [self._watchdog.run]

@@ -23,7 +23,7 @@ from dkronpy.features.alerts.state.patterns import is_flap, update_flapping
 from dkronpy.features.alerts.state.silences import find_active_silence
 from dkronpy.features.alerts.state.timing import meets_threshold
 from dkronpy.features.alerts.store.alarms import open_alarms
-from dkronpy.features.alerts.store.silences import ActiveSilences
+from dkronpy.features.alerts.store.caches import ActiveSilences
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror

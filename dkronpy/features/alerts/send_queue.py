@@ -19,7 +19,8 @@ from msgspec.structs import replace
 
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.notification import Notification
-from dkronpy.features.alerts.state.outbox import DeliveryResult, due_in_send_order, severity_of
+from dkronpy.features.alerts.state.outbox import DeliveryResult
+from dkronpy.features.alerts.state.send_order import due_in_send_order, severity_of
 from dkronpy.util.tasks import start_critical_task, wait_for_event
 from dkronpy.util.time_slices import cooperatively
 

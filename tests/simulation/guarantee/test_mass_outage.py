@@ -9,9 +9,10 @@ import pytest
 
 from dkronpy.core.model.auth.roles import Role, RoleLevel
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import NotifySettings
+from dkronpy.core.model.outage import NotifySettings, Outage, OutageKind, Urgency
 from dkronpy.core.values.units import MINUTE, SECOND
 from dkronpy.features.alerts.model.channel import RoutingRule
+from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.features.alerts.routing import batch
 from dkronpy.features.alerts.state import outbox, recipients
 from tests.conftest import seeds
@@ -26,13 +27,13 @@ def small_steps(monkeypatch) -> None:
     monkeypatch.setattr(batch, "MAX_NOTIFICATIONS_PER_STEP", 4)
 
 
-def add_failing_jobs(world: Watched, by: str) -> None:
+def add_failing_jobs(world: Watched, by: str, level: Urgency = Urgency.NORMAL) -> None:
     for name in NAMES:
         if by == "channel":
             world.channel(name, rules=(RoutingRule(jobs=(f"{name}*",)),))
         elif by == "team":
             world.role(Role(name, RoleLevel.VIEWER, jobs=(name,)))
-        notify = NotifySettings(to=("owner",) if by == "owner" else None)
+        notify = NotifySettings(to=("owner",) if by == "owner" else None, level=level)
         world.put(Job(name, schedule="0 * * * * *", owner_email=f"{name}@example.com", notify=notify))
     world.duration, world.fail_rate = 0, 1.0
 
@@ -103,16 +104,77 @@ def test_the_very_first_batch_survives_a_change_of_leader() -> None:
     assert sorted(count_reports(world)) == NAMES
 
 
-def test_mails_to_many_owners_do_not_make_the_leader_forget_who_knows_of_an_alarm(monkeypatch) -> None:
+@pytest.mark.parametrize("by", ["owner", "channel"])
+def test_many_messages_do_not_make_the_leader_forget_who_knows_of_an_alarm(monkeypatch, by) -> None:
     monkeypatch.setattr(outbox, "MAX_KEPT_NOTIFICATIONS", 10)
     world = Watched()
     world.take_lead()
     world.raise_alarm("disk/n1", "The disk is full.")
     world.run(MINUTE, TICK)
-    add_failing_jobs(world, "owner")
+    add_failing_jobs(world, by)
     world.run(3 * MINUTE, TICK)
     for _ in range(2):  # Each edit starts a batch, which prunes the notifications.
         world.channel("other")
         world.run(MINUTE, TICK)
     assert len(world.store.notifications) == 10
     assert len(world.said()) == 1
+
+
+@pytest.mark.parametrize("level", Urgency)
+def test_the_default_channel_hears_of_all_unreachable_customers_in_few_messages(level) -> None:
+    world = Watched()
+    add_failing_jobs(world, "channel", level)
+    world.broken = {*NAMES}
+    world.run(4 * MINUTE, TICK)
+    assert [*map(len, world.said())] == [1, 1, 1, len(NAMES) - 3]
+    assert count_reports(world) == Counter(NAMES)
+    world.fail_rate = 0.0
+    world.run(4 * MINUTE, TICK)
+    assert sorted(name for message in world.said() for name, _, ended in message if ended) == NAMES
+
+
+def raise_one_by_one(world: Watched, names: list[str]) -> None:
+    for name in names:
+        world.raise_alarm(name, "It fails.", lasted=15 * MINUTE)
+        world.run(SECOND, SECOND // 10)
+
+
+def test_a_flood_of_alarms_takes_few_batches_and_lists_each_once(monkeypatch) -> None:
+    monkeypatch.setattr(outbox, "MAX_SUBJECTS", 12)
+    batches = Mock(wraps=batch.evaluate_alarms)
+    monkeypatch.setattr(batch, "evaluate_alarms", batches)
+    world = Watched()
+    world.take_lead()
+    alarms = [f"channel/{name}" for name in NAMES]
+    raise_one_by_one(world, alarms)
+    assert batches.call_count <= 12
+    world.crash()
+    world.run(3 * MINUTE)
+    assert [*map(len, world.said())] == [1, 1, 1, 12, 12, 3]
+    assert count_reports(world) == Counter(alarms)
+    assert not any(message.more for _, message in world.received)
+    for name in alarms:
+        world.end_alarm(name)
+        world.run(SECOND)
+    world.run(3 * MINUTE, TICK)
+    assert (count_reports(world), world.store.alarms) == (Counter(2 * alarms), {})
+
+
+def test_a_flood_delays_neither_urgent_alarms_nor_later_ones() -> None:
+    world = Watched()
+    world.take_lead()
+    raise_one_by_one(world, [*(f"channel/{name}" for name in NAMES[:5]), "fires"])
+    assert [message[0][0] for message in world.said()[3:]] == ["fires"]
+    world.run(10 * MINUTE, TICK)
+    raise_one_by_one(world, ["disk/n1", "disk/n2"])
+    assert [message[0][0] for message in world.said()[-2:]] == ["disk/n1", "disk/n2"]
+
+
+def test_many_alarms_do_not_crowd_the_jobs_out_of_a_message(monkeypatch) -> None:
+    monkeypatch.setattr(outbox, "MAX_SUBJECTS", 12)
+    jobs = [NotificationSubject(name, Outage(OutageKind.FAILED, 1, 1)) for name in NAMES]
+    alarms = [NotificationSubject(f"channel/{name}", Outage(OutageKind.FAULT, 1, 1)) for name in NAMES[:23]]
+    box = outbox.Outbox({}, {}, {})
+    box.add(("ops", ""), "", [*jobs, *alarms], MINUTE)
+    pages = [([*one.subjects], one.more) for one in box.notifications.values()]
+    assert pages == [(alarms[:12], 0), (alarms[12:], 0), (jobs[:12], 18)]

@@ -30,8 +30,9 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.messages.gathering import current_facts
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.features.alerts.state.outbox import DeliveryResult, due_in_send_order
-from dkronpy.features.alerts.store.silences import ActiveSilences
+from dkronpy.features.alerts.state.outbox import DeliveryResult
+from dkronpy.features.alerts.state.send_order import due_in_send_order
+from dkronpy.features.alerts.store.caches import ActiveSilences
 from tests.simulation.guarantee.checker import Attempt, Checker, Log, Message, Receiver, Settings, Span
 from tests.simulation.watched import Watched
 

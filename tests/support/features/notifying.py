@@ -15,7 +15,7 @@ from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.values.fields import parse_document
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
 from dkronpy.features.alerts.messages.facts import MessageFacts
 from dkronpy.features.alerts.messages.gathering import FactGatherer
 from dkronpy.features.alerts.messages.message import AlertMessage, as_text
@@ -23,10 +23,13 @@ from dkronpy.features.alerts.messages.messenger import Messenger
 from dkronpy.features.alerts.messages.writing import write_message
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
-from dkronpy.storage.catalog.keys import Keys
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.store.caches import SilenceCache
+from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
+from dkronpy.storage.store.contract import StoreEvent
 from tests.support.agents.host import health_checks
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
@@ -52,9 +55,11 @@ class World:
         self.channels: dict[str, Channel] = {}
         self.closed_ports = {}
         self.now = NOW
+        self.silences = SilenceCache(self.mirror, lambda: self.now)
         self._gatherer = FactGatherer(
             self.mirror,
             self.history,
+            self.silences,
             members=lambda: [*self.members.values()],
             edits=lambda job: self.edits_of(job),
             acknowledge_path=lambda job, since, channel: self.take_path(job, since, channel),
@@ -100,6 +105,10 @@ class World:
     def channel(self, name: str, **fields: Any) -> None:
         self.channels[name] = parse_document(Channel, fields)
         self.mirror.table(CHANNELS)[name] = Versioned(ChannelRecord(self.channels[name]), 1)
+
+    def silence(self, silence: Silence) -> None:
+        key = self.mirror.keys.of(SILENCES)(str(len(self.mirror.table(SILENCES))))
+        self.mirror._apply([StoreEvent(key, encode(silence), 1)])
 
     def job(self, name: str, **fields: Any) -> Job:
         """Add a job, or a new revision of it."""

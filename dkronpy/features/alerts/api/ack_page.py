@@ -25,8 +25,8 @@ from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs, format_approximate_duration
-from dkronpy.features.alerts.api.silences import SilenceCache
 from dkronpy.features.alerts.model.silence import DEFAULT_ACKNOWLEDGE_DURATION_NS, MAX_USER_NAME_CHARS, AcknowledgeSpec
+from dkronpy.features.alerts.store.caches import SilenceCache
 from dkronpy.features.alerts.store.silences import SilenceWriter, failing_since
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError

@@ -47,16 +47,22 @@ from dkronpy.util.time_slices import cooperatively
 
 def channel_fault(name: str, record: ChannelRecord, channels: ChannelWriter, settings: Settings) -> str:
     """Return why this server can't send to a channel, and the fix; an empty text if no problem is known."""
-    if (fault := channels.find_key_problem(name, record)) is not None:
-        return fault
-    return transport_class(record.channel.kind).find_setup_problem(record.channel, settings)
+    return channels.find_key_problem(name, record) or _find_setup_problem(record.channel, settings)
+
+
+def _find_setup_problem(channel: Channel, settings: Settings) -> str:
+    return transport_class(channel.kind).find_setup_problem(channel, settings)
 
 
 def channel_faults(mirror: Mirror, channels: ChannelWriter, settings: Settings) -> list[str]:
     """Return a message for each channel to which this server can't send, or to which only this server can."""
-    records = sorted(mirror.table(CHANNELS).items())
-    faults = {name: channel_fault(name, stored.value, channels, settings) for name, stored in records}
-    messages = [f"channel {name} can't send: {fault}" for name, fault in faults.items() if fault]
+    faults = {
+        name: fault
+        for name, stored in mirror.table(CHANNELS).items()
+        if (fault := _find_setup_problem(stored.value.channel, settings))
+    }
+    faults |= channels.find_key_problems()
+    messages = [f"channel {name} can't send: {fault}" for name, fault in sorted(faults.items())]
     return channels.describe_unshared() + messages
 
 

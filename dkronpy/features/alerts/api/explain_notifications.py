@@ -271,9 +271,10 @@ class NotificationExplainer:
         used = sum(
             any((each.team, each.owner) == (subject.team, subject.owner) and not each.urgent for each in one.subjects)
             for one in self._records.notifications
-            if (one.channel, one.address) == (notification.channel, notification.address)
-            and notification.made - HOUR < one.made < notification.made
+            if one.receiver == notification.receiver and notification.made - HOUR < one.made < notification.made
         )
+        if subject.instead_of and (subject.urgent or used < limit):
+            return "it collects the jobs of several receivers that could not be notified"
         if (subject.outage.node or subject.outage.cause) and used < limit:
             return "it collects the jobs that fail for a common cause, of which the channel has just heard"
         return "the channel has reached its limit of messages an hour"

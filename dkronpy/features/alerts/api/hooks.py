@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from functools import cache
 
 from dkronpy.api.base.context import ApiContext, ApiHooks, CallerScope, ExplainRequest
 from dkronpy.api.base.job_json import NEVER, ExtraFields
@@ -13,24 +12,20 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.features.alerts.api.failure_finder import FailureFinder
-from dkronpy.features.alerts.api.silences import SilenceCache
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
 from dkronpy.features.alerts.messages.owners import find_mail_server_channel
-from dkronpy.features.alerts.state.recipients import ChannelIndex, rule_matches
+from dkronpy.features.alerts.state.recipients import rule_matches
 from dkronpy.features.alerts.store.alarms import open_alarms
+from dkronpy.features.alerts.store.caches import ChannelCache, SilenceCache
 from dkronpy.storage.catalog.mirror import Mirror
 
 
 class AlertHooks(ApiHooks):
-    def __init__(self, mirror: Mirror, active: SilenceCache) -> None:
+    def __init__(self, mirror: Mirror, channel_index: ChannelCache, active: SilenceCache) -> None:
         self._mirror = mirror
         self._channels = mirror.table(CHANNELS)
         self._active = active
-        self._channel_index = cache(self._index_channels)
-        mirror.subscribe(lambda _: self._channel_index.cache_clear(), CHANNELS)
-
-    def _index_channels(self) -> ChannelIndex:
-        return ChannelIndex({name: stored.value.channel for name, stored in self._channels.items()})
+        self._channel_index = channel_index
 
     def job_fields(self) -> ExtraFields:
         silences = self._active.get()
@@ -48,13 +43,13 @@ class AlertHooks(ApiHooks):
     def channels_by_rule(self, job: Job) -> Iterable[str]:
         """Leave out the rules that name jobs, because the channel's author chose them, and not the job's author."""
         if job.notify.to is None:
-            for name, channel in self._channel_index().candidates(job).items():
+            for name, channel in self._channel_index.get().candidates(job).items():
                 if any(not rule.jobs and rule_matches(rule, job) for rule in channel.rules):
                     yield name
 
     def rename_notices(self, scope: CallerScope, old: Job, new: Job) -> Iterable[str]:
-        before = set(self._channel_index().recipients(old))
-        after = set(self._channel_index().recipients(new))
+        before = set(self._channel_index.get().recipients(old))
+        after = set(self._channel_index.get().recipients(new))
         for name in sorted(before ^ after):
             channel = f"channel {name!r}" if scope.sees_channel(name) else "another team's channel"
             yield f"{channel} is {'now' if name in after else 'no longer'} notified about it, by the channels' rules"

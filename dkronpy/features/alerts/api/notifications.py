@@ -18,13 +18,13 @@ from dkronpy.core.model.faults import HealthChecks
 from dkronpy.core.model.outage import NotificationReason, OutageKind
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.api.silences import SilenceCache
 from dkronpy.features.alerts.kinds import NOTIFICATIONS
 from dkronpy.features.alerts.messages.facts import MessageFacts, SubjectFacts
 from dkronpy.features.alerts.messages.gathering import current_facts
 from dkronpy.features.alerts.messages.writing import write_title
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.features.alerts.state.outbox import MAX_KEPT_NOTIFICATIONS
+from dkronpy.features.alerts.store.caches import SilenceCache
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import resolve_job_name
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import partial
 from typing import Annotated, Final, TypeVar
@@ -13,7 +13,6 @@ from aiohttp.web import Request, Response
 from dkronpy.api.base.access import ANONYMOUS_CALLER, FORBIDDEN_HEADERS, author_of, caller, covers_pattern
 from dkronpy.api.base.describe import schema_ref
 from dkronpy.api.base.idempotency import result_gone
-from dkronpy.api.base.job_json import NEVER
 from dkronpy.api.base.parameters import InBody, JobName, PathText
 from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.responses import HttpError, JsonResponse, no_job, respond
@@ -29,34 +28,10 @@ from dkronpy.features.alerts.api.scope import AlertScope
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.model.silence import AcknowledgeSpec, Silence, SilenceSpec
 from dkronpy.features.alerts.state.silences import next_window, silent_until
-from dkronpy.features.alerts.store.silences import ActiveSilences, SilenceWriter, silences_of
+from dkronpy.features.alerts.store.silences import SilenceWriter, silences_of
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import resolve_job_name
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.tables import RecordChange
-
-
-class SilenceCache:
-    """Caches the silences that apply now, until a silence changes, begins or ends."""
-
-    def __init__(self, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
-        self._mirror = mirror
-        self._now = now
-        self._active: ActiveSilences | None = None
-        self._computed_at = 0
-        """The cache is not valid before this time, because a clock that was ahead may be set back."""
-        mirror.subscribe(self._on_change, SILENCES, mirror.keys.zone)
-
-    def get(self) -> ActiveSilences:
-        now = self._now()
-        if self._active is None or not self._computed_at <= now < (self._active.until or NEVER):
-            self._active = ActiveSilences(self._mirror.table(SILENCES), now)
-            self._computed_at = now
-        return self._active
-
-    def _on_change(self, _: Sequence[RecordChange]) -> None:
-        self._active = None
-
 
 # ---- Silences as callers see them.
 

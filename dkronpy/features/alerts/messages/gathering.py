@@ -26,11 +26,11 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS, SILENCES
+from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
 from dkronpy.features.alerts.messages.facts import JobChange, LastSuccess, MessageFacts, NodePresence, SubjectFacts
 from dkronpy.features.alerts.messages.message import last_lines
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
-from dkronpy.features.alerts.store.silences import ActiveSilences
+from dkronpy.features.alerts.store.caches import ActiveSilences, SilenceCache
 from dkronpy.storage.catalog.chains import descendants, find_blocking_ancestors, get_job_definition
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
@@ -146,6 +146,7 @@ FactReader = Callable[[SubjectFacts], Awaitable[SubjectFacts]]
 class FactGatherer:
     mirror: Mirror
     history: History
+    silences: SilenceCache
     members: Callable[[], Sequence[Member]]
     edits: Callable[[str], Awaitable[Sequence[Edit]]]
     """Returns a job's edits, oldest first."""
@@ -160,9 +161,7 @@ class FactGatherer:
         """Return the facts for a notification, without any that can't be read in time. With `separate`, each subject
         becomes a message of its own, so all subjects get details."""
         members = self.members()
-        own = {(subject.name,) for subject in notification.subjects}  # Only the jobs' acknowledgements are needed.
-        stored = self.mirror.table(SILENCES).items()
-        silences = ActiveSilences({id: silence for id, silence in stored if silence.value.jobs in own}, now)
+        silences = self.silences.get()
         exclusions = self.mirror.compiler.exclusions
         current = (
             current_facts(one, self.mirror, members, silences, self.closed_ports) for one in notification.subjects

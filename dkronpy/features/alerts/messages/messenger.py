@@ -70,8 +70,7 @@ class Messenger:
         receivers can recognise a repetition. Raises DeliveryError."""
         settings = self._settings()
         now = self._now()
-        receiver = notification.channel, notification.address
-        channel = open_channel(receiver, self._channels, self._decrypt_channel, settings)
+        channel = open_channel(notification.receiver, self._channels, self._decrypt_channel, settings)
         facts = await self._gatherer.gather(notification, now, settings.public_url, separate=channel.keeps_incidents)
         transport = self._transports[channel.kind]
         try:

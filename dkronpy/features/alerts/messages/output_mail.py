@@ -19,14 +19,14 @@ from dkronpy.core.model.outage import OWNER_CHANNEL, NotificationReason, OutageK
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.model.runs.explanation import explain_failure
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
+from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.alerts.messages.mail import Mailer, build_empty_mail, choose_mail_server, choose_sender
 from dkronpy.features.alerts.messages.message import MAX_SUBJECT_CHARS
 from dkronpy.features.alerts.messages.owners import open_channel
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.features.alerts.state.recipients import job_recipients, receiver_of
-from dkronpy.features.alerts.state.silences import find_active_silence
+from dkronpy.features.alerts.store.caches import ChannelCache, SilenceCache
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import StoredOutput
 from dkronpy.util.plain_text import sanitize_text, to_single_line
@@ -40,6 +40,8 @@ _MAX_REMEMBERED_FAILURES: Final = 10_000
 class OutputMailer:
     _settings: Callable[[], Settings]
     _mirror: Mirror
+    _channel_index: ChannelCache
+    _silences: SilenceCache
     _decrypt_channel: Callable[[str], Channel]
     _now: Callable[[], TimeNs]
 
@@ -52,15 +54,15 @@ class OutputMailer:
         """Return who gets the output of an execution: the job's recipients by mail, unless they are silenced."""
         if not job.notify.output or job.shadow or not execution.output_size:
             return []
-        channels = {name: stored.value.channel for name, stored in self._mirror.table(CHANNELS).items()}
-        silences = [stored.value for stored in self._mirror.table(SILENCES).values()]
+        channels = self._channel_index.get().candidates(job)
+        silences = self._silences.get().candidates(job.name)
         if execution.success:  # this run is about to end the silences that wait for a success
             silences = [silence for silence in silences if not silence.until_success]
         return [
             receiver_of(job, name)
             for name in job_recipients(job, channels)
             if (name == OWNER_CHANNEL or channels[name].mail is not None)
-            and find_active_silence(silences, job.name, (execution.node,), name, self._now()) is None
+            and not any(silence.covers(job.name, (execution.node,), name) for silence in silences)
         ]
 
     async def send(self, receiver: RecipientKey, execution: Execution, output: StoredOutput) -> None:
@@ -84,12 +86,11 @@ class OutputMailer:
 
     async def without_mailed_failures(self, notification: Notification) -> Notification | None:
         """Return a notification without the failures whose output its receiver has got, or None if nothing is left."""
-        receiver = notification.channel, notification.address
         mailed: list[NotificationSubject] = []
         for subject in filter(self._may_be_replaced, notification.subjects):
             outage = subject.outage
             await asyncio.sleep(min(outage.since + HEAD_START_NS - self._now(), HEAD_START_NS) / SECOND)
-            if (receiver, subject.name, outage.group, outage.where) in self._mailed_failures:
+            if (notification.receiver, subject.name, outage.group, outage.where) in self._mailed_failures:
                 mailed.append(subject)
         subjects = tuple(subject for subject in notification.subjects if subject not in mailed)
         if not subjects:

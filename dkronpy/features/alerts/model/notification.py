@@ -5,10 +5,16 @@ team is derived from the access roles that cover the job."""
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
+from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.core.model.outage import DurationTrend, Flapping, NotificationReason, Outage, OutageKind
 from dkronpy.core.values.units import DurationNs, TimeNs
+
+URGENT_ALARMS: Final = ("fires", "scheduling")
+"""These alarms are urgent because they can affect every job."""
 
 
 class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -57,6 +63,11 @@ class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=T
         """An identifier such as `job backup` or `fault disk/n1`. It also names the incident at a paging service."""
         return f"{'fault' if self.outage.problem is OutageKind.FAULT else 'job'} {self.opened_as or self.name}"
 
+    @property
+    def topic(self) -> tuple[str, bool]:
+        """A newer subject replaces an older subject with the same topic."""
+        return self.key, self.trend is not None
+
 
 class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A message to one channel, created at the time `made`. It stays in the store for a while after it was sent."""
@@ -87,6 +98,10 @@ class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The default channels that were used as a fallback, because the notification could not be delivered."""
     broken_again: tuple[str, ...] = ()
     """The jobs that had failed again by the time their recovery was sent."""
+
+    @property
+    def receiver(self) -> RecipientKey:
+        return self.channel, self.address
 
     @property
     def team(self) -> str:

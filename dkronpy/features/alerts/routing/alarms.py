@@ -9,31 +9,41 @@ from msgspec.structs import replace
 from dkronpy.core.model.outage import NotificationReason, Outage, OutageKind
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import DAY, MINUTE, TimeNs
-from dkronpy.features.alerts.model.notification import Alarm, NotificationSubject
+from dkronpy.features.alerts.model.notification import URGENT_ALARMS, Alarm, NotificationSubject
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.pending import NotificationBatch
 from dkronpy.features.alerts.state.recipients import cluster_recipients
 from dkronpy.features.alerts.state.silences import silent_until
+from dkronpy.util.work import IncrementalWork
 
-URGENT_ALARMS: Final = ("fires", "scheduling")
-"""These alarms are urgent because they can affect every job."""
 REBOOT_GRACE_NS: Final = 10 * MINUTE
 """How long a node may be gone before its alarm is sent. Notifications about the affected jobs don't wait for this."""
 
 
-def evaluate_alarms(alerts: AlertState, batch: NotificationBatch) -> list[TimeNs]:
+def find_alarm_reports(alerts: AlertState) -> dict[tuple[str, str, TimeNs], str]:
+    """Return the id of the newest notification by channel, name of a stored alarm, and its end or 0. Nothing else
+    records who knows of an alarm."""
+    alarms = alerts.pending.alarms
+    return {
+        (notification.channel, subject.name, subject.outage.ended): id
+        for id, notification in (alerts.outbox.notifications.items() if alarms else ())
+        for subject in notification.subjects
+        if subject.name in alarms
+        and subject.outage.problem is OutageKind.FAULT
+        and subject.outage.since == alarms[subject.name].since
+    }
+
+
+def evaluate_alarms(alerts: AlertState, batch: NotificationBatch) -> IncrementalWork[list[TimeNs]]:
     """Add new and ended alarms and daily reminders to the batch. Return the times at which to evaluate them again."""
     pending = alerts.pending
     now = alerts.scheduler.now
-    # This maps (channel, alarm name, alarm start, alarm end or 0) to the creation time of the newest notification.
-    reported = {
-        (notification.channel, subject.name, subject.outage.since, subject.outage.ended): notification.made
-        for notification in (alerts.outbox.notifications.values() if pending.alarms else ())
-        for subject in notification.subjects
-        if subject.outage.problem is OutageKind.FAULT
-    }
+    reported = {key: alerts.outbox.notifications[id].made for key, id in find_alarm_reports(alerts).items()}
     times: list[TimeNs] = []
     for name, alarm in list(pending.alarms.items()):
+        yield
+        if pending.alarms.get(name) is not alarm:  # It has changed meanwhile, so the next batch evaluates it.
+            continue
         if alarm.ended:
             del pending.alarms[name]
             pending.to_delete.append(("alarms", name))
@@ -47,10 +57,10 @@ def evaluate_alarms(alerts: AlertState, batch: NotificationBatch) -> list[TimeNs
         for channel in cluster_recipients(alerts.outbox.channel_index.general, urgent=subject.urgent):
             if name == f"channel/{channel}":
                 continue  # the alarm that a channel fails can't be delivered through that channel
-            notified_at = reported.get((channel, name, alarm.since, 0), 0)
+            notified_at = reported.get((channel, name, 0), 0)
             if not alarm.ended:
                 times.append(_notify_open_alarm(alerts, batch, subject, channel, notified_at))
-            elif (channel, name, alarm.since, alarm.ended) in reported:
+            elif (channel, name, alarm.ended) in reported:
                 continue  # the previous leader has already created this notification
             elif _should_notify_end(alerts, subject, channel, was_notified=notified_at > 0):
                 batch.add((channel, ""), subject)

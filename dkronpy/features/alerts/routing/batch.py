@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.routing.alarms import evaluate_alarms
+from dkronpy.features.alerts.routing.alarms import evaluate_alarms, find_alarm_reports
 from dkronpy.features.alerts.routing.blocked import descendants_of_broken
 from dkronpy.features.alerts.routing.evaluation import JobEvaluation
 from dkronpy.features.alerts.state.alerts import AlertState
@@ -98,7 +98,7 @@ def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> Increme
     """Complete the batch, and yield once for each notification's worth of work."""
     pending = alerts.pending
     now = alerts.scheduler.now
-    times = evaluate_alarms(alerts, batch)
+    times = yield from evaluate_alarms(alerts, batch)
     for silence in pending.silences.values():
         times += filter(None, (silent_until(silence, now) or next_window(silence, now), silence.until))
     pending.schedule_evaluation("", min(times, default=None))
@@ -107,7 +107,7 @@ def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> Increme
             part = subjects[start : start + MAX_SUBJECTS_PER_STEP]
             alerts.outbox.add(receiver, team, part, alerts.scheduler.now)
             yield from repeat(None, math.ceil(len(part) / MAX_SUBJECTS))
-    yield from alerts.outbox.prune(now)
+    yield from alerts.outbox.prune(now, keep={*find_alarm_reports(alerts).values()})
     pending.batch = None
     pending.last_batch_id = batch.id
 

@@ -6,6 +6,7 @@ from collections.abc import Hashable, Iterable, Mapping
 
 from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.features.alerts.model.notification import Notification
+from dkronpy.features.alerts.state.floods import FloodKind, flood_kind
 
 NotificationEntries = list[tuple[str, Notification]]
 """Notifications with their ids, oldest first."""
@@ -41,6 +42,9 @@ class NotificationIndex:
     def of_owner(self, receiver: RecipientKey, team: str, owner: str) -> NotificationEntries:
         return self._find(("owner", receiver, team, owner))
 
+    def of_flood(self, receiver: RecipientKey, team: str, kind: FloodKind | None) -> NotificationEntries:
+        return self._find(("flood", receiver, team, kind))
+
     def postponed(self, receiver: RecipientKey) -> NotificationEntries:
         """Return the unsent notifications that have failed, or that wait for the end of quiet hours."""
         return self._find(("postponed", receiver))
@@ -53,11 +57,13 @@ class NotificationIndex:
 def _keys_of(notification: Notification | None) -> set[Hashable]:
     if notification is None:
         return set()
-    receiver = notification.channel, notification.address
+    receiver = notification.receiver
     team = notification.team
     keys: set[Hashable] = {("team", receiver, team)}
     if not notification.ended and (notification.attempts or notification.digest):
         keys.add(("postponed", receiver))
     for subject in notification.subjects:
         keys |= {("name", subject.name), ("subject", receiver, subject.key), ("owner", receiver, team, subject.owner)}
+        if kind := flood_kind(subject):
+            keys.add(("flood", receiver, team, kind))
     return keys

@@ -6,7 +6,7 @@ address. The address is only set for the pseudo-channel `owner`, which mails a j
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -14,12 +14,14 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.outage import OWNER_CHANNEL, NotificationReason, OutageKind
+from dkronpy.core.model.outage import OWNER_CHANNEL, NotificationReason
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, TimeNs
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
+from dkronpy.features.alerts.state.floods import flood_deadline, flood_kind
 from dkronpy.features.alerts.state.notification_index import NotificationEntries, NotificationIndex
 from dkronpy.features.alerts.state.recipients import ChannelIndex, default_channels
+from dkronpy.features.alerts.state.send_order import severity_key
 from dkronpy.features.alerts.state.silences import quiet_until
 from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS
 from dkronpy.util.work import IncrementalWork
@@ -111,7 +113,7 @@ class Outbox:
         """Return the newest message for each job and receiver, including unsent messages."""
         newest: dict[str, LastMessages] = {}
         for notification in sorted(self.notifications.values(), key=lambda one: (not one.ended, one.ended)):
-            receiver = _receiver(notification)
+            receiver = notification.receiver
             for subject in notification.subjects:
                 if subject.outage.concerns_job and subject.trend is None:
                     newest.setdefault(subject.name, {})[receiver] = notification, subject
@@ -134,30 +136,32 @@ class Outbox:
 
     def add(self, receiver: RecipientKey, team: str, subjects: Iterable[NotificationSubject], now: TimeNs) -> None:
         """Queue one team's subjects for a receiver. They replace waiting subjects about the same job or alarm."""
-        newest = {_topic(subject): subject for subject in subjects}
+        newest = {subject.topic: subject for subject in subjects}
         for id, notification in _waiting(self._index.about(receiver, (key for key, _ in newest)), now):
             for old in notification.subjects:
-                if (topic := _topic(old)) in newest:
+                if (topic := old.topic) in newest:
                     newest[topic] = _supersede(old, newest[topic])
             self._withdraw(id, newest)
         self._schedule(receiver, team, [*newest.values()], now)
 
     def _schedule(self, receiver: RecipientKey, team: str, entries: list[NotificationSubject], now: TimeNs) -> None:
-        """Group subjects by the time when they may be sent (0 for now). Quiet hours, the channel's hourly limit, and a
-        recent message about the same cause can each delay a subject."""
+        """Group subjects by the time when they may be sent (0 for now). Quiet hours, the channel's hourly limit, a
+        recent message about the same cause, and a flood can each delay a subject."""
         channel = self.channel(receiver[0])
         quiet_end = quiet_until(channel.quiet, now)
         all_owners = {subject.owner for subject in entries if _is_rate_limited(subject)}
         recent = {owner: self._recent_times(receiver, team, owner, now) for owner in all_owners}
         by_time: dict[TimeNs, list[NotificationSubject]] = {}
         grouped = self._grouping_deadlines(receiver, team, now) if any(map(_cause_key, entries)) else {}
+        floods = {kind: self._index.of_flood(receiver, team, kind) for kind in {*map(flood_kind, entries)}}
+        flood_ends = {kind: flood_deadline((one for _, one in floods[kind]), now + _SEND_MARGIN_NS) for kind in floods}
         limited: set[TimeNs] = set()
         for subject in entries:
             times = recent[subject.owner] if _is_rate_limited(subject) else ()
             limited_until = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
-            at_once = subject.urgent or (channel.keeps_incidents and subject.is_ended_or_acknowledged)
-            time = max(quiet_end, limited_until) or grouped.get(_cause_key(subject), 0)
-            by_time.setdefault(0 if at_once else time, []).append(subject)
+            at_once = channel.keeps_incidents and (subject.urgent or subject.is_ended_or_acknowledged)
+            time = 0 if subject.urgent else max(quiet_end, limited_until) or grouped.get(_cause_key(subject), 0)
+            by_time.setdefault(0 if at_once else time or flood_ends[flood_kind(subject)], []).append(subject)
             limited.add(limited_until)
         for time, group in by_time.items():
             used = (len(recent[subject.owner]) for subject in group if _is_rate_limited(subject))
@@ -165,13 +169,15 @@ class Outbox:
             digest = 0 < quiet_end == time
             blank = Notification(receiver[0], now, (), receiver[1], last=last, not_before=time, digest=digest)
             owners = {subject.owner for subject in group if time in limited}
-            waiting = self._find_joinable(receiver, team, owners, time, now) if time else None
-            self._add_subjects(*(waiting or ("", blank)), group)
+            kind = flood_kind(group[0])
+            others = floods[kind] if time in (0, flood_ends[kind]) else self._index.of_team(receiver, team)
+            joinable = _find_joinable(_waiting(others, now), owners, time) if time else None
+            self._add_subjects(*(joinable or ("", blank)), group)
 
     def _withdraw(self, id: str, outdated: Container[tuple[str, bool]]) -> None:
         """Remove outdated subjects from a notification, and delete the notification if nothing remains."""
         notification = self.notifications[id]
-        remaining = tuple(subject for subject in notification.subjects if _topic(subject) not in outdated)
+        remaining = tuple(subject for subject in notification.subjects if subject.topic not in outdated)
         if len(remaining) < len(notification.subjects) and (remaining or not notification.more):
             self._put(id, replace(notification, subjects=remaining) if remaining else None)
 
@@ -197,50 +203,36 @@ class Outbox:
                     times[cause] = max(times.get(cause, 0), sent + (HOUR if cause.is_recovery else MESSAGE_SPACING_NS))
         return {cause: time for cause, time in times.items() if time > now}
 
-    def _find_joinable(
-        self, receiver: RecipientKey, team: str, owners: Container[str], time: TimeNs, now: TimeNs
-    ) -> tuple[str, Notification] | None:
-        """Return a waiting notification of the team to which subjects can be added. It either waits until about `time`,
-        or is about one of the `owners`, who have reached the hourly limit."""
-        for id, old in reversed(_waiting(self._index.of_team(receiver, team), now)):
-            same_wait = time - MINUTE < old.not_before <= time or any(one.owner in owners for one in old.subjects)
-            if same_wait and not old.attempts:
-                return id, old
-        return None
-
     def _add_subjects(self, id: str, notification: Notification, subjects: Sequence[NotificationSubject]) -> None:
-        """Add subjects to a notification, which is new if `id` is empty. Subjects beyond the limit are only counted,
+        """Add subjects to a notification, which is new if `id` is empty. Jobs beyond the limit are only counted,
         except for paging services, which need every subject and get further notifications."""
         listed = (*notification.subjects, *subjects)
-        if len(listed) > MAX_SUBJECTS:
-            listed = tuple(sorted(listed, key=lambda subject: (subject.outage.concerns_job, _severity_key(subject))))
-        pages = [listed[start : start + MAX_SUBJECTS] for start in range(0, len(listed), MAX_SUBJECTS)]
-        if not self.channel(notification.channel).keeps_incidents:
-            notification = replace(notification, more=notification.more + len(listed) - len(pages[0]))
-            pages = pages[:1]
+        pages = _paginate(listed, every_job=self.channel(notification.channel).keeps_incidents)
+        unlisted = notification.more + len(listed) - sum(map(len, pages))
         for page in pages:
             reminder = all(not subject.occasion.is_first and not subject.ended for subject in page)
-            self._put(id or self._new_id(notification.made), replace(notification, subjects=page, reminder=reminder))
+            more = unlisted if page is pages[-1] else 0
+            new = replace(notification, subjects=page, reminder=reminder, more=more)
+            self._put(id or self._new_id(notification.made), new)
             id = ""
 
     def _new_id(self, made: TimeNs) -> str:
         """Return an id that sorts after all others."""
         return str(max(made, int(next(reversed(self.notifications), 0)) + 1))
 
-    def prune(self, now: TimeNs) -> IncrementalWork[None]:
+    def prune(self, now: TimeNs, keep: Container[str]) -> IncrementalWork[None]:
         """Delete expired notifications that were sent or given up. If too many remain, delete the oldest notifications
-        of the team and channel that have the most. Alarms count separately, because only these records say who knows
-        of an alarm."""
-        counts = Counter[tuple[str, str, bool]]()
+        of the team and channel that have the most. The ids in `keep` are never deleted."""
+        counts = Counter[tuple[str, str]]()
         newer_count = dict[str, int]()
         for id, notification in reversed(self.notifications.items()):
             if notification.ended:
-                has_alarm = not all(subject.outage.concerns_job for subject in notification.subjects)
-                kind = notification.team, notification.channel, has_alarm
-                newer_count[id] = counts[kind]
+                kind = notification.team, notification.channel
+                newer_count[id] = -1 if id in keep else counts[kind]
                 counts[kind] += 1
         for index, id in enumerate(sorted(newer_count, key=newer_count.__getitem__)):
-            if index >= MAX_KEPT_NOTIFICATIONS or self.notifications[id].made < now - RETENTION_NS:
+            is_expired = self.notifications[id].made < now - RETENTION_NS
+            if id not in keep and (is_expired or index >= MAX_KEPT_NOTIFICATIONS):
                 self._put(id, None)
                 yield
 
@@ -265,12 +257,12 @@ class Outbox:
         if delivery.error:
             return
         # Older unsent messages about the same jobs are out of date now.
-        sent_topics = {_topic(subject) for subject in old.subjects}
-        for other, notification in self._index.about(_receiver(old), (key for key, _ in sent_topics)):
+        sent_topics = {subject.topic for subject in old.subjects}
+        for other, notification in self._index.about(old.receiver, (key for key, _ in sent_topics)):
             if other < id and not notification.ended:
                 self._withdraw(other, sent_topics)
         # The receiver works again, so its other failed notifications needn't wait for their retry times.
-        for other, notification in _waiting(self._index.postponed(_receiver(old)), now):
+        for other, notification in _waiting(self._index.postponed(old.receiver), now):
             if notification.attempts:
                 self._put(other, replace(notification, not_before=at))
 
@@ -309,10 +301,10 @@ class Outbox:
         known: dict[tuple[str, bool], int] = {}
         for _, other in self._index.about((channel, ""), (subject.key for subject in subjects)):
             for subject in () if 0 < other.ended < since else other.subjects:
-                known[_topic(subject)] = max(known.get(_topic(subject), 0), subject.outage.due)
+                known[subject.topic] = max(known.get(subject.topic, 0), subject.outage.due)
         if self.channels[channel].keeps_incidents:
             subjects = [subject for subject in subjects if not subject.ended and subject.trend is None]
-        return [subject for subject in subjects if known.get(_topic(subject), 0) < subject.outage.due]
+        return [subject for subject in subjects if known.get(subject.topic, 0) < subject.outage.due]
 
     def _count_unlisted(self, channel: str, failed: Notification) -> None:
         """Add the number of unlisted jobs in a forwarded notification to the default channel's new notification."""
@@ -320,6 +312,29 @@ class Outbox:
             if id in self.unwritten and not notification.ended:
                 self._put(id, replace(notification, more=notification.more + failed.more))
                 return
+
+
+def _find_joinable(
+    waiting: NotificationEntries, owners: Container[str], time: TimeNs
+) -> tuple[str, Notification] | None:
+    """Return a notification to which subjects can be added. It either waits until about `time`, or is about one of the
+    `owners`, who have reached the hourly limit."""
+    for id, old in reversed(waiting):
+        same_wait = time - MINUTE < old.not_before <= time or any(one.owner in owners for one in old.subjects)
+        if same_wait and not old.attempts:
+            return id, old
+    return None
+
+
+def _paginate(subjects: tuple[NotificationSubject, ...], *, every_job: bool) -> list[tuple[NotificationSubject, ...]]:
+    """Divide subjects among notifications. Every alarm is listed, because it would otherwise be reported again."""
+    if len(subjects) <= MAX_SUBJECTS:
+        return [subjects]
+    subjects = tuple(sorted(subjects, key=lambda subject: (subject.outage.concerns_job, severity_key(subject))))
+    alarm_count = sum(not subject.outage.concerns_job for subject in subjects)
+    split = alarm_count if alarm_count > MAX_SUBJECTS // 2 else 0  # So many alarms would crowd the jobs out.
+    parts = subjects[:split], subjects[split : None if every_job else split + MAX_SUBJECTS]
+    return [part[start : start + MAX_SUBJECTS] for part in parts for start in range(0, len(part), MAX_SUBJECTS)]
 
 
 def _waiting(notifications: NotificationEntries, now: TimeNs) -> NotificationEntries:
@@ -341,15 +356,6 @@ def _cause_key(subject: NotificationSubject) -> _CauseKey | None:
     return _CauseKey(cause, _is_good_news(subject)) if grouped else None
 
 
-def _receiver(notification: Notification) -> RecipientKey:
-    return notification.channel, notification.address
-
-
-def _topic(subject: NotificationSubject) -> tuple[str, bool]:
-    """Return a key such that a newer subject replaces an older subject with the same key."""
-    return subject.key, subject.trend is not None
-
-
 def _is_rate_limited(subject: NotificationSubject) -> bool:
     return subject.outage.concerns_job and not subject.urgent
 
@@ -363,37 +369,3 @@ def _supersede(old: NotificationSubject, new: NotificationSubject) -> Notificati
     if new.ended:
         return replace(new, outage=replace(new.outage, recovery_due=0))
     return new if new.occasion is NotificationReason.TAKEN else replace(new, occasion=old.occasion, by="")
-
-
-# ---- The order of sending.
-
-
-def due_in_send_order(unsent: Mapping[str, Notification], now: TimeNs) -> Iterator[tuple[str, Notification]]:
-    """Yield the due notifications, most severe first. None overtakes an older notification about the same job."""
-    due: list[tuple[str, Notification]] = []
-    earlier: set[tuple[RecipientKey, tuple[str, bool]]] = set()
-    for id, notification in sorted(unsent.items()):
-        if notification.not_before <= now:
-            topics = {(_receiver(notification), _topic(subject)) for subject in notification.subjects}
-            if earlier.isdisjoint(topics):
-                due.append((id, notification))
-            earlier |= topics
-    yield from sorted(due, key=lambda entry: severity_of(entry[1]))
-
-
-def severity_of(notification: Notification) -> tuple[bool, ...]:
-    """Return a sort key that puts the most severe notification first."""
-    return min(map(_severity_key, notification.subjects), default=())
-
-
-def _severity_key(subject: NotificationSubject) -> tuple[bool, ...]:
-    """Return a sort key that puts the most severe subject first."""
-    problem = subject.outage.problem
-    return (
-        subject.ended > 0,
-        not subject.urgent,
-        problem is not OutageKind.FAULT,
-        not subject.occasion.is_first,
-        subject.flapping is not None,
-        problem not in (OutageKind.FAILED, OutageKind.MISSED),
-    )

@@ -15,7 +15,13 @@ from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import Outage
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject, node_of_alarm
+from dkronpy.features.alerts.model.notification import (
+    URGENT_ALARMS,
+    Alarm,
+    Notification,
+    NotificationSubject,
+    node_of_alarm,
+)
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.state.outbox import LastMessages
 from dkronpy.features.alerts.state.silences import SilenceIndex, find_active_silence
@@ -23,6 +29,8 @@ from dkronpy.util.work import IncrementalWork
 
 _FIRST_BATCH_DELAY_NS: Final = 10 * SECOND
 """How long a new leader lets the nodes connect before it judges which nodes are away."""
+_MAX_IMMEDIATE_ALARMS: Final = 10
+"""Beyond this many alarms, a further one waits like a failure. Otherwise, each would start a batch that reads all."""
 _SubjectsByTeam = dict[tuple[RecipientKey, str], list[NotificationSubject]]
 
 
@@ -117,7 +125,8 @@ class PendingAlerts:
             self.alarms.pop(name, None)
         else:
             self.alarms[name] = alarm
-            self._start_batch_by(min(alarm.since, now) + self.batch_delay)
+            waits_for_others = len(self.alarms) > _MAX_IMMEDIATE_ALARMS and name not in URGENT_ALARMS
+            self._start_batch_by((now if waits_for_others else min(alarm.since, now)) + self.batch_delay)
 
     def set_silence(self, id: str, silence: Silence | None, now: TimeNs) -> None:
         """Apply a new or deleted (None) silence, and have the affected jobs evaluated without delay."""

@@ -81,6 +81,11 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
         secrets = " and ".join(record.secrets)
         return f"this server does not have the key that encrypts {secrets}: set them again, {RESTORE_KEY_HINT}"
 
+    def find_key_problems(self) -> dict[str, str]:
+        """Return the problem of each channel whose secrets can't be decrypted."""
+        outdated = self._find_outdated().items()
+        return {name: problem for name, record in outdated if (problem := self.find_key_problem(name, record))}
+
     def _decrypt_secrets(self, name: str, record: ChannelRecord | None) -> ChannelSecrets:
         return _decode(self._decrypt(name, record.sealed)) if record is not None and record.sealed else {}
 

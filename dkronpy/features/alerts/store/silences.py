@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Final
 from urllib.parse import quote
@@ -25,12 +25,11 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES, required_channels, required_jobs
 from dkronpy.features.alerts.model.silence import AcknowledgeSpec, Silence, SilenceSpec
-from dkronpy.features.alerts.state.silences import SilenceIndex, is_over, next_window, silent_until
+from dkronpy.features.alerts.state.silences import is_over
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError, LinkWriter
 from dkronpy.storage.catalog.writing import JobError, JobNotFoundError, NotBrokenError, Writer, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
@@ -49,35 +48,6 @@ def failing_since(state: JobState) -> TimeNs | None:
 def silences_of(mirror: Mirror, job: str) -> dict[str, Silence]:
     """Return the silences that name only this job, by id."""
     return {id: stored.value for id, stored in mirror.table(SILENCES).items() if stored.value.jobs == (job,)}
-
-
-class ActiveSilences:
-    """The silences that hold back the messages to all channels at the time `now`."""
-
-    def __init__(self, silences: Mapping[str, Versioned[Silence]], now: TimeNs) -> None:
-        active: dict[str, Silence] = {}
-        changes: list[TimeNs | None] = []
-        for id, stored in sorted(silences.items()):
-            silence = stored.value
-            until = silent_until(silence, now)
-            changes.append(next_window(silence, now) if until is None else until)
-            if until is not None and (not silence.channels or "*" in silence.channels):
-                active[id] = silence
-        self._index = SilenceIndex(active)
-        self.until = min(filter(None, changes), default=None)
-        """When one of the silences begins or ends next."""
-
-    def covering_id(self, job: str, state: JobState) -> str:
-        """Return the id of a silence that covers a job, preferably an acknowledgement; "" if none does."""
-        if not (candidates := self._index.candidates(job)):  # true for most jobs
-            return ""
-        outage = state.outage
-        nodes = () if outage is None or outage.ended else outage.where
-        return next((id for id, silence in candidates.items() if silence.covers(job, nodes, "")), "")
-
-    def acknowledgement(self, job: str) -> Silence | None:
-        """Return the silence with which a user has acknowledged the job's failure."""
-        return next((silence for silence in self._index.of_job(job).values() if silence.taken), None)
 
 
 # ---- Creating and ending silences.

@@ -6,9 +6,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Coroutine, Mapping
+from collections import Counter
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from functools import partial
+from typing import Final
 
 from dkronpy.core.model.faults import Fault, HealthCheck, HealthChecks, RaisedBy
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -26,6 +28,9 @@ RESOLVE_DELAY_SECONDS: Final = 60.0
 ABSENT_NODE_RESOLVE_DELAY_SECONDS: Final = 3600.0
 """After this time, the leader ends the alarms of a vanished node, which can no longer confirm them."""
 WRITE_TIMEOUT_SECONDS: Final = 10.0
+MAX_WRITES_PER_PASS: Final = 250
+"""Thousands of channels can fail at once. Other faults must be noticed while their alarms are written."""
+_Write = Callable[[], Awaitable[None]]
 
 
 @dataclass(eq=False, repr=False)
@@ -49,41 +54,46 @@ class AlarmReconciler:
         """The monotonic time since which each open alarm's fault, or the server that raised the alarm, is gone."""
         self.write_error: str | None = None
         """The reason why the last pass could not write an alarm, or None."""
-        self._error_in_this_pass: str | None = None
 
     async def reconcile(self, faults: Mapping[str, Fault], clock: float, unsure: Collection[str] = ()) -> None:
         """Raise and end alarms to match `faults`, which is keyed by alarm name. `clock` is monotonic. The alarms in
         `unsure` stay open, because this server doesn't know the state of their faults."""
         self._first_seen = {name: self._first_seen.get(name, clock) for name in faults}
-        self._error_in_this_pass = None
-        leading = self.is_leader()
+        now = self.now()
+        live_nodes = self.live_nodes()
+        alarms = open_alarms(self.mirror)
+        writes: dict[str, _Write] = {}
         for name, fault in faults.items():
             lasted = clock - self._first_seen[name]
-            if lasted >= fault.alarm_after_seconds and self.is_responsible(name.partition("/")[0]) is not False:
-                await self._raise(name, fault, lasted)
+            if lasted < fault.alarm_after_seconds or self.is_responsible(_kind_of(name)) is False:
+                continue
+            if (alarm := alarms.get(name)) is None:
+                writes[name] = partial(self._raise, name, fault, now - int(lasted * SECOND))
+            elif alarm.by != self.server_name and alarm.by not in live_nodes:
+                writes[name] = partial(self.alarms.amend, name, by=self.server_name)
+            elif fault.updates_alarm and (text := self._find_check(_kind_of(name)).alarm_text(fault)) != alarm.text:
+                writes[name] = partial(self.alarms.amend, name, text=text)
         clear_since: dict[str, float] = {}
-        for name, alarm in open_alarms(self.mirror).items():
-            if name in faults or name in unsure or not (wait := self._resolve_delay(name, alarm, leading)):
+        for name, alarm in alarms.items():
+            if name in faults or name in unsure or not (wait := self._resolve_delay(name, alarm, live_nodes)):
                 continue
             clear_since[name] = self._clear_since.get(name, clock)
             if clock - clear_since[name] >= wait:
-                log.info("alarm %s is over", name)
-                why = self._unrepaired_text(name, alarm)
-                await self._write(self.alarms.end(name, "" if why is None else format_alarm_end(why, name)))
+                writes[name] = partial(self._end, name, alarm)
         self._clear_since = clear_since
-        self.write_error = self._error_in_this_pass
+        self.write_error = await _write_some(writes)
 
-    def _resolve_delay(self, name: str, alarm: Alarm, leading: bool) -> float:
+    def _resolve_delay(self, name: str, alarm: Alarm, live_nodes: Collection[str]) -> float:
         """Return after how many seconds without its fault an alarm ends, or 0 if another server must end it."""
         kind, _, target = name.partition("/")
         if (in_charge := self.is_responsible(kind)) is not None:
             if not in_charge:
                 return 0.0
-            may_return = target and not self._is_raised_by_leader(kind) and target not in self.live_nodes()
+            may_return = target and not self._is_raised_by_leader(kind) and target not in live_nodes
             return ABSENT_NODE_RESOLVE_DELAY_SECONDS if may_return else RESOLVE_DELAY_SECONDS
         if alarm.by == self.server_name:
             return RESOLVE_DELAY_SECONDS
-        return ABSENT_NODE_RESOLVE_DELAY_SECONDS if leading and alarm.by not in self.live_nodes() else 0.0
+        return ABSENT_NODE_RESOLVE_DELAY_SECONDS if self.is_leader() and alarm.by not in live_nodes else 0.0
 
     def _unrepaired_text(self, name: str, alarm: Alarm) -> str | None:
         """Return the closing text of an alarm that ends although its fault may remain, or None after a repair."""
@@ -104,22 +114,28 @@ class AlarmReconciler:
     def _is_raised_by_leader(self, kind: str) -> bool:
         return kind in self.checks and self.checks[kind].raised_by is RaisedBy.LEADER
 
-    async def _raise(self, name: str, fault: Fault, lasted: float) -> None:
-        raised = open_alarms(self.mirror).get(name)
-        text = self._find_check(name.partition("/")[0]).alarm_text(fault)
-        if raised is None:
-            log.error("alarm %s: %s", name, text)
-            since = self.now() - int(lasted * SECOND)
-            alarm = Alarm(text, since, self.server_name, fault.node, title=fault.title)
-            await self._write(self.alarms.raise_alarm(name, alarm))
-        elif raised.by != self.server_name and raised.by not in self.live_nodes():
-            await self._write(self.alarms.amend(name, by=self.server_name))
-        elif fault.updates_alarm and raised.text != text:
-            await self._write(self.alarms.amend(name, text=text))
+    async def _raise(self, name: str, fault: Fault, since: TimeNs) -> None:
+        text = self._find_check(_kind_of(name)).alarm_text(fault)
+        log.error("alarm %s: %s", name, text)
+        await self.alarms.raise_alarm(name, Alarm(text, since, self.server_name, fault.node, title=fault.title))
 
-    async def _write(self, writing: Coroutine[Any, Any, None]) -> None:
+    async def _end(self, name: str, alarm: Alarm) -> None:
+        log.info("alarm %s is over", name)
+        why = self._unrepaired_text(name, alarm)
+        await self.alarms.end(name, "" if why is None else format_alarm_end(why, name))
+
+
+async def _write_some(writes: Mapping[str, _Write]) -> str | None:
+    """Write one pass's share of the alarms, the rarest kinds first. Stop at the first error, and return it."""
+    counts = Counter(map(_kind_of, writes))
+    for name in sorted(writes, key=lambda name: counts[_kind_of(name)])[:MAX_WRITES_PER_PASS]:
         try:
             async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
-                await writing
+                await writes[name]()
         except (StoreError, TimeoutError) as error:
-            self._error_in_this_pass = str(error) or "the store does not answer"
+            return str(error) or "the store does not answer"
+    return None
+
+
+def _kind_of(alarm: str) -> str:
+    return alarm.partition("/")[0]

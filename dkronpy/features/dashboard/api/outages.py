@@ -17,8 +17,9 @@ from dkronpy.core.model.outage import Outage, OutageKind, Urgency
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.api.scope import AlertScope
-from dkronpy.features.alerts.api.silences import SilenceCache, SilenceSchema, describe_silence
+from dkronpy.features.alerts.api.silences import SilenceSchema, describe_silence
 from dkronpy.features.alerts.kinds import SILENCES
+from dkronpy.features.alerts.store.caches import SilenceCache
 from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.tables import RecordChange

@@ -91,6 +91,12 @@ async def test_what_became_of_the_message(story: Story, fields: dict[str, Any], 
     assert await story.told() == Mentions(words)
 
 
+async def test_a_forwarded_message_waits_for_other_unreachable_receivers(story: Story) -> None:
+    await story.run(0)
+    await story.message(1, NotificationSubject("job1", outage(), instead_of="chat"), not_before=at(9))
+    assert await story.told() == Mentions("12:09 … several receivers that could not be notified")
+
+
 async def test_who_was_told_instead(story: Story) -> None:
     await story.run(0)
     await story.message(1, replace(FIRST, instead_of="pager", undelivered="there is no channel pager"))

@@ -10,12 +10,11 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.outage import NotificationReason, NotifySettings, Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
-from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.output_mail import OutputMailer
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.storage.catalog.tables import Versioned
+from dkronpy.features.alerts.store.caches import ChannelCache
 from dkronpy.storage.history.contract import StoredOutput
 from tests.support.features.notifying import World, notification
 from tests.support.outside.mail_server import HOST, MailServer, mail_server
@@ -36,7 +35,14 @@ class Office(World):
         self.channel("hook", webhook={"url": "http://127.0.0.1:1/"})
         notify = NotifySettings(to=("ops", "hook", "owner"), output=True)
         self.report = self.job("report", notify=notify, owner_email=OWNER[1])
-        self.mailer = OutputMailer(lambda: self.settings, self.mirror, self._channel, lambda: self.now)
+        self.mailer = OutputMailer(
+            lambda: self.settings,
+            self.mirror,
+            ChannelCache(self.mirror),
+            self.silences,
+            self._channel,
+            lambda: self.now,
+        )
 
     async def is_told(self, subject: NotificationSubject, channel: str = "ops") -> bool:
         return await self.mailer.without_mailed_failures(notification(subject, channel=channel)) is not None
@@ -67,7 +73,7 @@ def test_only_recipients_by_mail_get_an_output_and_only_if_there_is_one(here: Of
     ],
 )
 def test_silences_drop_the_mail(here: Office, silence: Silence, after_success: Any, after_failure: Any) -> None:
-    here.mirror.table(SILENCES)["id"] = Versioned(silence, 1)
+    here.silence(silence)
     assert here.mailer.receivers(here.report, SUCCESS) == after_success
     assert here.mailer.receivers(here.report, FAILURE) == after_failure
 

@@ -9,10 +9,8 @@ import pytest
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
 from dkronpy.core.model.outage import DurationTrend, Flapping, NotificationReason, OutageKind
-from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.messages.writing import build_payload, write_message
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, URL, World, failed, notification
 
@@ -111,7 +109,7 @@ async def test_occasions(occasion: NotificationReason, pattern: str) -> None:
 
 async def test_a_failure_that_was_taken_while_the_message_waited() -> None:
     world = await broken("x")
-    world.mirror.table(SILENCES)["1"] = Versioned(Silence(jobs=("x",), taken=True, until=NOW + HOUR, by="anna"), 1)
+    world.silence(Silence(jobs=("x",), taken=True, until=NOW + HOUR, by="anna"))
     about = failed("x", occasion=NotificationReason.ESCALATED)
     said = await world.text(about)
     assert re.match(r"x failed.*\n\n.*is acknowledged by anna", said)

@@ -195,3 +195,15 @@ async def test_the_alarm_about_an_agent_outlasts_its_reboot(world: World) -> Non
     assert not world.alarms["runner/a1"].ended
     await world.pass_time(120, lambda _: {})
     assert world.alarms["runner/a1"].text == format_alarm_end(UnrepairedEnd.LONG_GONE, "runner/a1")
+
+
+async def test_many_failing_channels_do_not_hold_up_another_alarm(world: World, monkeypatch) -> None:
+    monkeypatch.setattr("dkronpy.features.alerts.watchdog.alarms.MAX_WRITES_PER_PASS", 3)
+    faults = {name: Fault("It fails.", "Repair it.") for name in (*(f"channel/{one}" for one in "abcde"), "history")}
+    await world.pass_time(5, lambda _: faults)
+    assert world.alarms.keys() == {"history", "channel/a", "channel/b"}
+    await world.pass_time(5, lambda _: faults)
+    assert world.alarms.keys() == faults.keys()
+    assert len({alarm.since for alarm in world.alarms.values()}) == 1
+    await world.pass_time(RESOLVE_DELAY_SECONDS + 10, lambda _: {})
+    assert all(alarm.ended for alarm in world.alarms.values())

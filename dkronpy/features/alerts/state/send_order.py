@@ -1,0 +1,41 @@
+"""Decides in which order notifications are sent, and which subjects come first in a long one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from dkronpy.core.model.alert_state import RecipientKey
+from dkronpy.core.model.outage import OutageKind
+from dkronpy.core.values.units import TimeNs
+from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
+
+
+def due_in_send_order(unsent: Mapping[str, Notification], now: TimeNs) -> Iterator[tuple[str, Notification]]:
+    """Yield the due notifications, most severe first. None overtakes an older notification about the same job."""
+    due: list[tuple[str, Notification]] = []
+    earlier: set[tuple[RecipientKey, tuple[str, bool]]] = set()
+    for id, notification in sorted(unsent.items()):
+        if notification.not_before <= now:
+            topics = {(notification.receiver, subject.topic) for subject in notification.subjects}
+            if earlier.isdisjoint(topics):
+                due.append((id, notification))
+            earlier |= topics
+    yield from sorted(due, key=lambda entry: severity_of(entry[1]))
+
+
+def severity_of(notification: Notification) -> tuple[bool, ...]:
+    """Return a sort key that puts the most severe notification first."""
+    return min(map(severity_key, notification.subjects), default=())
+
+
+def severity_key(subject: NotificationSubject) -> tuple[bool, ...]:
+    """Return a sort key that puts the most severe subject first."""
+    problem = subject.outage.problem
+    return (
+        subject.ended > 0,
+        not subject.urgent,
+        problem is not OutageKind.FAULT,
+        not subject.occasion.is_first,
+        subject.flapping is not None,
+        problem not in (OutageKind.FAILED, OutageKind.MISSED),
+    )
