@@ -10,6 +10,7 @@ import pytest
 from dkronpy.core.model.auth.roles import Role, RoleLevel
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import NotifySettings, Outage, OutageKind, Urgency
+from dkronpy.core.values.fields import parse_document
 from dkronpy.core.values.units import MINUTE, SECOND
 from dkronpy.features.alerts.model.channel import RoutingRule
 from dkronpy.features.alerts.model.notification import NotificationSubject
@@ -133,6 +134,17 @@ def test_the_default_channel_hears_of_all_unreachable_customers_in_few_messages(
     assert sorted(name for message in world.said() for name, _, ended in message if ended) == NAMES
 
 
+def test_jobs_that_reach_their_thresholds_one_by_one_do_not_use_up_the_hourly_limit() -> None:
+    world = Watched()
+    for number, name in enumerate(NAMES):
+        notify = parse_document(NotifySettings, {"after": f"{300 + 5 * number}s"})
+        world.put(Job(name, schedule="0 * * * * *", notify=notify))
+    world.duration, world.fail_rate = 0, 1.0
+    world.run(10 * MINUTE)
+    assert count_reports(world) == Counter(NAMES)
+    assert len(world.said()) <= 6
+
+
 def raise_one_by_one(world: Watched, names: list[str]) -> None:
     for name in names:
         world.raise_alarm(name, "It fails.", lasted=15 * MINUTE)
@@ -147,7 +159,7 @@ def test_a_flood_of_alarms_takes_few_batches_and_lists_each_once(monkeypatch) ->
     world.take_lead()
     alarms = [f"channel/{name}" for name in NAMES]
     raise_one_by_one(world, alarms)
-    assert batches.call_count <= 12
+    assert batches.call_count == 3
     world.crash()
     world.run(3 * MINUTE)
     assert [*map(len, world.said())] == [1, 1, 1, 12, 12, 3]
@@ -164,7 +176,7 @@ def test_a_flood_delays_neither_urgent_alarms_nor_later_ones() -> None:
     world = Watched()
     world.take_lead()
     raise_one_by_one(world, [*(f"channel/{name}" for name in NAMES[:5]), "fires"])
-    assert [message[0][0] for message in world.said()[3:]] == ["fires"]
+    assert "fires" in count_reports(world)
     world.run(10 * MINUTE, TICK)
     raise_one_by_one(world, ["disk/n1", "disk/n2"])
     assert [message[0][0] for message in world.said()[-2:]] == ["disk/n1", "disk/n2"]

@@ -1,33 +1,41 @@
-"""Combines floods of alarms, and of failures that are forwarded to a default channel.
+"""Combines news that arrives one by one, after the first few have gone out at once.
 
-Both reach the outbox one by one. When the network is down, thousands of separate messages would bury the channel, or
-use up its hourly limit in the first second."""
+In a large outage, separate messages would bury a channel, or use up its hourly limit in the first second."""
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable
-from typing import Final, Literal
+from typing import Final
 
-from dkronpy.core.values.units import MINUTE, TimeNs
-from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
+from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
+from dkronpy.features.alerts.model.notification import Notification
 
-FLOOD_MESSAGES: Final = 3
-FLOOD_WINDOW_NS: Final = 5 * MINUTE
-FLOOD_SPACING_NS: Final = MINUTE
-
-FloodKind = Literal["alarm", "forwarded", "urgent forwarded"]
+FLOOD_THRESHOLD: Final = 3
+FORWARDING_WINDOW_NS: Final = 5 * MINUTE
+FORWARDING_INTERVAL_NS: Final = MINUTE
 
 
-def flood_kind(subject: NotificationSubject) -> FloodKind | None:
-    """Return the only kind of flood that can delay a subject, or None if none can."""
-    if subject.instead_of:
-        return "urgent forwarded" if subject.urgent else "forwarded"
-    return None if subject.outage.concerns_job or subject.urgent else "alarm"
+class BatchPacer:
+    """Spaces the batches that alarms and timers start. For example, each job reaches `notify.after` at its own time."""
+
+    def __init__(self, interval: DurationNs) -> None:
+        self._interval = interval
+        self._starts = deque[TimeNs](maxlen=FLOOD_THRESHOLD)
+        self.not_before: TimeNs = 0
+
+    def record_batch(self, due: TimeNs, now: TimeNs) -> None:
+        """Record that a batch begins. A flood lasts until a whole interval passes in which nothing becomes due."""
+        self._starts.append(now)
+        flood_begins = len(self._starts) == FLOOD_THRESHOLD and now - self._starts[0] < self._interval
+        flood_continues = due <= self.not_before and now < self.not_before + self._interval
+        self.not_before = now + self._interval if flood_begins or flood_continues else 0
 
 
-def flood_deadline(earlier: Iterable[Notification], now: TimeNs) -> TimeNs:
-    """Return until when new subjects are collected, given the `earlier` messages of their kind. 0 means not at all."""
+def forwarding_deadline(earlier: Iterable[Notification], now: TimeNs) -> TimeNs:
+    """Return until when a default channel collects the failures of unreachable receivers, or 0 if it doesn't. `earlier`
+    are its messages with such failures."""
     times = (max(one.made, 0 if one.error else one.not_before) for one in earlier)  # A retry is no further message.
-    recent = [time for time in times if now - FLOOD_WINDOW_NS < time <= now]
-    deadline = max(recent) + FLOOD_SPACING_NS if len(recent) >= FLOOD_MESSAGES else 0
+    recent = [time for time in times if now - FORWARDING_WINDOW_NS < time <= now]
+    deadline = max(recent) + FORWARDING_INTERVAL_NS if len(recent) >= FLOOD_THRESHOLD else 0
     return deadline if deadline > now else 0

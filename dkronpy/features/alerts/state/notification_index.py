@@ -6,7 +6,6 @@ from collections.abc import Hashable, Iterable, Mapping
 
 from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.features.alerts.model.notification import Notification
-from dkronpy.features.alerts.state.floods import FloodKind, flood_kind
 
 NotificationEntries = list[tuple[str, Notification]]
 """Notifications with their ids, oldest first."""
@@ -42,8 +41,9 @@ class NotificationIndex:
     def of_owner(self, receiver: RecipientKey, team: str, owner: str) -> NotificationEntries:
         return self._find(("owner", receiver, team, owner))
 
-    def of_flood(self, receiver: RecipientKey, team: str, kind: FloodKind | None) -> NotificationEntries:
-        return self._find(("flood", receiver, team, kind))
+    def forwarded(self, receiver: RecipientKey, team: str, *, urgent: bool) -> list[Notification]:
+        """Return the notifications that a default channel gets in place of other receivers."""
+        return [notification for _, notification in self._find(("forwarded", receiver, team, urgent))]
 
     def postponed(self, receiver: RecipientKey) -> NotificationEntries:
         """Return the unsent notifications that have failed, or that wait for the end of quiet hours."""
@@ -64,6 +64,6 @@ def _keys_of(notification: Notification | None) -> set[Hashable]:
         keys.add(("postponed", receiver))
     for subject in notification.subjects:
         keys |= {("name", subject.name), ("subject", receiver, subject.key), ("owner", receiver, team, subject.owner)}
-        if kind := flood_kind(subject):
-            keys.add(("flood", receiver, team, kind))
+        if subject.instead_of:
+            keys.add(("forwarded", receiver, team, subject.urgent))
     return keys

@@ -18,7 +18,7 @@ from dkronpy.core.model.outage import OWNER_CHANNEL, NotificationReason
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, TimeNs
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
-from dkronpy.features.alerts.state.floods import flood_deadline, flood_kind
+from dkronpy.features.alerts.state.floods import forwarding_deadline
 from dkronpy.features.alerts.state.notification_index import NotificationEntries, NotificationIndex
 from dkronpy.features.alerts.state.recipients import ChannelIndex, default_channels
 from dkronpy.features.alerts.state.send_order import severity_key
@@ -146,22 +146,26 @@ class Outbox:
 
     def _schedule(self, receiver: RecipientKey, team: str, entries: list[NotificationSubject], now: TimeNs) -> None:
         """Group subjects by the time when they may be sent (0 for now). Quiet hours, the channel's hourly limit, a
-        recent message about the same cause, and a flood can each delay a subject."""
+        recent message about the same cause, and a flood of forwarded failures can each delay a subject."""
         channel = self.channel(receiver[0])
         quiet_end = quiet_until(channel.quiet, now)
         all_owners = {subject.owner for subject in entries if _is_rate_limited(subject)}
         recent = {owner: self._recent_times(receiver, team, owner, now) for owner in all_owners}
         by_time: dict[TimeNs, list[NotificationSubject]] = {}
         grouped = self._grouping_deadlines(receiver, team, now) if any(map(_cause_key, entries)) else {}
-        floods = {kind: self._index.of_flood(receiver, team, kind) for kind in {*map(flood_kind, entries)}}
-        flood_ends = {kind: flood_deadline((one for _, one in floods[kind]), now + _SEND_MARGIN_NS) for kind in floods}
+        forwarding_deadlines = {
+            urgent: forwarding_deadline(self._index.forwarded(receiver, team, urgent=urgent), now + _SEND_MARGIN_NS)
+            for urgent in {subject.urgent for subject in entries if subject.instead_of}
+        }
         limited: set[TimeNs] = set()
         for subject in entries:
             times = recent[subject.owner] if _is_rate_limited(subject) else ()
             limited_until = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
             at_once = channel.keeps_incidents and (subject.urgent or subject.is_ended_or_acknowledged)
             time = 0 if subject.urgent else max(quiet_end, limited_until) or grouped.get(_cause_key(subject), 0)
-            by_time.setdefault(0 if at_once else time or flood_ends[flood_kind(subject)], []).append(subject)
+            if subject.instead_of and not time:
+                time = forwarding_deadlines[subject.urgent]
+            by_time.setdefault(0 if at_once else time, []).append(subject)
             limited.add(limited_until)
         for time, group in by_time.items():
             used = (len(recent[subject.owner]) for subject in group if _is_rate_limited(subject))
@@ -169,10 +173,8 @@ class Outbox:
             digest = 0 < quiet_end == time
             blank = Notification(receiver[0], now, (), receiver[1], last=last, not_before=time, digest=digest)
             owners = {subject.owner for subject in group if time in limited}
-            kind = flood_kind(group[0])
-            others = floods[kind] if time in (0, flood_ends[kind]) else self._index.of_team(receiver, team)
-            joinable = _find_joinable(_waiting(others, now), owners, time) if time else None
-            self._add_subjects(*(joinable or ("", blank)), group)
+            waiting = self._find_joinable(receiver, team, owners, time, now) if time else None
+            self._add_subjects(*(waiting or ("", blank)), group)
 
     def _withdraw(self, id: str, outdated: Container[tuple[str, bool]]) -> None:
         """Remove outdated subjects from a notification, and delete the notification if nothing remains."""
@@ -202,6 +204,17 @@ class Outbox:
                 for cause in filter(None, map(_cause_key, notification.subjects)):
                     times[cause] = max(times.get(cause, 0), sent + (HOUR if cause.is_recovery else MESSAGE_SPACING_NS))
         return {cause: time for cause, time in times.items() if time > now}
+
+    def _find_joinable(
+        self, receiver: RecipientKey, team: str, owners: Container[str], time: TimeNs, now: TimeNs
+    ) -> tuple[str, Notification] | None:
+        """Return a waiting notification of the team to which subjects can be added. It either waits until about `time`,
+        or is about one of the `owners`, who have reached the hourly limit."""
+        for id, old in reversed(_waiting(self._index.of_team(receiver, team), now)):
+            same_wait = time - MINUTE < old.not_before <= time or any(one.owner in owners for one in old.subjects)
+            if same_wait and not old.attempts:
+                return id, old
+        return None
 
     def _add_subjects(self, id: str, notification: Notification, subjects: Sequence[NotificationSubject]) -> None:
         """Add subjects to a notification, which is new if `id` is empty. Jobs beyond the limit are only counted,
@@ -312,18 +325,6 @@ class Outbox:
             if id in self.unwritten and not notification.ended:
                 self._put(id, replace(notification, more=notification.more + failed.more))
                 return
-
-
-def _find_joinable(
-    waiting: NotificationEntries, owners: Container[str], time: TimeNs
-) -> tuple[str, Notification] | None:
-    """Return a notification to which subjects can be added. It either waits until about `time`, or is about one of the
-    `owners`, who have reached the hourly limit."""
-    for id, old in reversed(waiting):
-        same_wait = time - MINUTE < old.not_before <= time or any(one.owner in owners for one in old.subjects)
-        if same_wait and not old.attempts:
-            return id, old
-    return None
 
 
 def _paginate(subjects: tuple[NotificationSubject, ...], *, every_job: bool) -> list[tuple[NotificationSubject, ...]]:

@@ -23,14 +23,13 @@ from dkronpy.features.alerts.model.notification import (
     node_of_alarm,
 )
 from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.state.floods import BatchPacer
 from dkronpy.features.alerts.state.outbox import LastMessages
 from dkronpy.features.alerts.state.silences import SilenceIndex, find_active_silence
 from dkronpy.util.work import IncrementalWork
 
 _FIRST_BATCH_DELAY_NS: Final = 10 * SECOND
 """How long a new leader lets the nodes connect before it judges which nodes are away."""
-_MAX_IMMEDIATE_ALARMS: Final = 10
-"""Beyond this many alarms, a further one waits like a failure. Otherwise, each would start a batch that reads all."""
 _SubjectsByTeam = dict[tuple[RecipientKey, str], list[NotificationSubject]]
 
 
@@ -64,6 +63,7 @@ class PendingAlerts:
         self.silences = dict(silences)
         self.last_batch_id = notified
         self.batch_delay = after
+        self._pacer = BatchPacer(after)
         self.batch: NotificationBatch | None = None
         self.jobs: dict[str, None] = {}
         """The jobs for the next batch, as an ordered set."""
@@ -125,8 +125,8 @@ class PendingAlerts:
             self.alarms.pop(name, None)
         else:
             self.alarms[name] = alarm
-            waits_for_others = len(self.alarms) > _MAX_IMMEDIATE_ALARMS and name not in URGENT_ALARMS
-            self._start_batch_by((now if waits_for_others else min(alarm.since, now)) + self.batch_delay)
+            due = min(alarm.since, now) + self.batch_delay
+            self._start_batch_by(due if name in URGENT_ALARMS else max(due, self._pacer.not_before))
 
     def set_silence(self, id: str, silence: Silence | None, now: TimeNs) -> None:
         """Apply a new or deleted (None) silence, and have the affected jobs evaluated without delay."""
@@ -167,11 +167,12 @@ class PendingAlerts:
     def next_batch_time(self) -> TimeNs | None:
         while self._heap and self._evaluation_times.get(self._heap[0][1]) != self._heap[0][0]:
             heapq.heappop(self._heap)
-        times = [self._heap[0][0]] if self._heap else []
+        times = [max(self._heap[0][0], self._pacer.not_before)] if self._heap else []
         return min(times if self._batch_deadline is None else [*times, self._batch_deadline], default=None)
 
     def begin_batch(self, states: Mapping[str, JobState], now: TimeNs) -> NotificationBatch:
         """Begin a batch with everything that is pending or due."""
+        self._pacer.record_batch(self.next_batch_time or now, now)
         while self._heap and self._heap[0][0] <= now:
             at, name = heapq.heappop(self._heap)
             if self._evaluation_times.get(name) == at:
