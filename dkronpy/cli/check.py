@@ -16,6 +16,7 @@ from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.client import ClientError, Execution, Job
 from dkronpy.core.options.checks import CheckStatus, worst_status
 from dkronpy.core.values.units import SECOND, format_approximate_duration, parse_duration
+from dkronpy.util.plain_text import join_names
 
 _HELP_SUMMARY: Final = "check a job's last result and its age, or the cluster, as a Nagios plugin"
 _HELP_DETAILS: Final = """\
@@ -32,6 +33,8 @@ Without JOB, check the cluster:
   1 warning   it has alarms, or jobs that have failed and not worked since
   2 critical  there is no leader, or the server is unhealthy
   3 unknown   the server does not respond"""
+_MAX_NAMED_ALARMS: Final = 20
+"""NRPE truncates long output, which would drop the performance data at the end of the first line."""
 _CHECK_STATUS_BY_JOB_STATUS: Final = {
     "success": CheckStatus.OK,
     "failed": CheckStatus.CRITICAL,
@@ -104,7 +107,7 @@ def _check_cluster(context: CommandContext) -> int:
     broken: int = overview["jobs"].get("in_outage", 0)
     remarks = [f"{leader} leads" if leader else "no server leads", *map(sanitize, issues)]
     if alarms:
-        remarks.append(f"alarms: {', '.join(sanitize(alarm['name']) for alarm in alarms)}")
+        remarks.append(f"alarms: {sanitize(join_names([alarm['name'] for alarm in alarms], _MAX_NAMED_ALARMS))}")
     if broken:
         remarks.append(f"{broken} {'job does' if broken == 1 else 'jobs do'} not work")
     status = CheckStatus.WARNING if alarms or broken else CheckStatus.OK
@@ -125,7 +128,7 @@ def _check_job(context: CommandContext, arguments: argparse.Namespace) -> int:
         alarms: list[str] = context.client.health()[1].get("alarms", [])
     except (ClientError, CommandError) as error:
         return _report(context, CheckStatus.UNKNOWN, arguments.job, sanitize(str(error)))
-    alarm_remark = f"; alarms of the cluster: {sanitize(', '.join(alarms))}" if alarms else ""
+    alarm_remark = f"; alarms of the cluster: {sanitize(join_names(alarms, _MAX_NAMED_ALARMS))}" if alarms else ""
     # A shadow job only records when it would have run, so it has no result.
     if job.get("shadow"):
         return _report(context, CheckStatus.OK, job["name"], f"is a shadow, so it does not run here{alarm_remark}")

@@ -16,6 +16,7 @@ from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_elapsed, format_relative, measure_width, shorten_text
 from dkronpy.cli.runs.executions import describe_cause
 from dkronpy.client import Unavailable, Unreachable
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import Member
@@ -109,7 +110,7 @@ def _render_headline(output: Output, overview: dict[str, Any], now: datetime) ->
         (f"{now.astimezone():%H:%M:%S}", ""),
         (f"leader {overview['leader']}", "") if overview["leader"] else ("no leader", "red"),
         ("; ".join(map(str, overview["issues"])), "red"),
-        (", ".join(alarm["name"] for alarm in overview.get("alarms", ())), "red"),
+        (join_names([alarm["name"] for alarm in overview.get("alarms", ())]), "red"),
         (": ".join(filter(None, ("paused", pause.get("reason")))) if pause["paused"] else "", "yellow"),
         (f"{jobs['total']} jobs", ""),
         (f"{jobs['shadow']} in shadow" if jobs.get("shadow") else "", ""),

@@ -116,6 +116,11 @@ def test_alarms_of_the_cluster_are_mentioned(dkron: Dkron, server: FakeServer) -
             1,
             "WARNING - cluster: n1 leads; alarms: disk/n1 | alarms=1;;;0 jobs_in_outage=0;;;0\nFull.",
         ),
+        (
+            {"alarms": 3000 * [FULL]},
+            1,
+            f"WARNING - cluster: n1 leads; alarms: {19 * 'disk/n1, '}disk/n1 and 2980 more | alarms=3000;",
+        ),
         ({"leader": None}, 2, "CRITICAL - cluster: no server leads | "),
         ({"issues": ["the store can't be read"]}, 2, "CRITICAL - cluster: n1 leads; the store can't be read | "),
     ],
