@@ -28,7 +28,7 @@ from dkronpy.core.model.records import Backfill, BackfillPolicy
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
-from dkronpy.features.alerts.messages.gathering import current_facts
+from dkronpy.features.alerts.messages.current_state import SubjectRefresher
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.state.outbox import DeliveryResult
 from dkronpy.features.alerts.state.send_order import due_in_send_order
@@ -354,7 +354,7 @@ class Week(Watched):
             return {name: SimpleNamespace(value=value) for name, value in table.items()}
 
         mirror = SimpleNamespace(jobs=stored(self.store.jobs), states=stored(self.store.states), drains={})
-        facts = current_facts(subject, mirror, (), ActiveSilences({}, self.now), {})
+        facts = SubjectRefresher(mirror, (), ActiveSilences({}, self.now), {}).current_facts(subject)
         subject = facts.subject
         if subject.occasion is NotificationReason.CLOSED:
             return "closed"

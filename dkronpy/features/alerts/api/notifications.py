@@ -19,14 +19,15 @@ from dkronpy.core.model.outage import NotificationReason, OutageKind
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import NOTIFICATIONS
+from dkronpy.features.alerts.messages.current_state import SubjectRefresher
 from dkronpy.features.alerts.messages.facts import MessageFacts, SubjectFacts
-from dkronpy.features.alerts.messages.gathering import current_facts
 from dkronpy.features.alerts.messages.writing import write_title
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.features.alerts.state.outbox import MAX_KEPT_NOTIFICATIONS
 from dkronpy.features.alerts.store.caches import SilenceCache
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import resolve_job_name
+from dkronpy.util.time_slices import cooperatively
 
 _ReportedProblem = Annotated[OutageKind, one_of(*(problem for problem in OutageKind if problem is not OutageKind.TEST))]
 _Delivery = Literal["waiting", "held", "sent", "failed"]
@@ -122,7 +123,9 @@ class NotificationRoutes(ContextResource, tag="notifications"):
         job = job and resolve_job_name(self._mirror, job)
         visibility = self._visibility_of(request)
         items: list[NotificationSchema] = []
-        for id, stored in sorted(self._mirror.table(NOTIFICATIONS).items(), reverse=True):
+        members = self._cluster.members()
+        refresher = SubjectRefresher(self._mirror, members, self._active.get(), self._services.closed_ports)
+        async for id, stored in cooperatively(sorted(self._mirror.table(NOTIFICATIONS).items(), reverse=True)):
             if len(items) == limit:
                 break
             notification = redact_notification(stored.value, visibility)
@@ -131,21 +134,22 @@ class NotificationRoutes(ContextResource, tag="notifications"):
             jobs = (subject.name for subject in notification.subjects if subject.outage.concerns_job)
             is_in_period = (since or 0) <= notification.made and (until is None or notification.made <= until)
             if (job is None or job in jobs) and is_in_period and channel in (None, notification.channel):
-                items.append(_describe_notification(id, self._gather_facts(notification, visibility)))
+                items.append(_describe_notification(id, self._gather_facts(notification, visibility, refresher)))
         return items
 
-    def _gather_facts(self, notification: Notification, visibility: Visibility) -> MessageFacts:
+    def _gather_facts(
+        self, notification: Notification, visibility: Visibility, refresher: SubjectRefresher
+    ) -> MessageFacts:
         """Return the facts for a notification's title, without reading the history: the jobs' current state if the
         notification waits, or else the state that it has recorded."""
         now = notification.ended or self._now()
-        members = () if notification.ended else self._cluster.members()
         jobs: list[SubjectFacts] = []
         for subject in notification.subjects:
             if notification.ended:
                 definition = get_job_definition(self._mirror, subject.name) if subject.outage.concerns_job else None
                 job = SubjectFacts(subject, definition)
             else:
-                job = current_facts(subject, self._mirror, members, self._active.get(), self._services.closed_ports)
+                job = refresher.current_facts(subject)
             job = job.with_check(self._checks)
             outage = visibility.redact_outage(subject.name, job.subject.outage)
             if outage.cause and visibility.with_hidden_output([subject.name]):

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, cast
@@ -15,10 +15,10 @@ from msgspec.structs import replace
 
 from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.core.model.faults import HealthChecks
-from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job import Edit
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.outage import NotificationReason, Outage, OutageKind
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_error_line
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_execution_id
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR, describe_signal
@@ -26,112 +26,18 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
-from dkronpy.features.alerts.messages.facts import JobChange, LastSuccess, MessageFacts, NodePresence, SubjectFacts
+from dkronpy.features.alerts.messages.current_state import SubjectRefresher
+from dkronpy.features.alerts.messages.facts import JobChange, LastSuccess, MessageFacts, SubjectFacts
 from dkronpy.features.alerts.messages.message import last_lines
-from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
-from dkronpy.features.alerts.store.caches import ActiveSilences, SilenceCache
-from dkronpy.storage.catalog.chains import descendants, find_blocking_ancestors, get_job_definition
+from dkronpy.features.alerts.model.notification import Notification
+from dkronpy.features.alerts.store.caches import SilenceCache
+from dkronpy.storage.catalog.chains import descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.plain_text import to_single_line
 
 log = logging.getLogger(__name__)
-
-# ---- Facts from the mirror, which is this server's in-memory copy of the store.
-
-
-def current_facts(
-    subject: NotificationSubject,
-    mirror: Mirror,
-    members: Iterable[Member],
-    silences: ActiveSilences,
-    closed_ports: Mapping[str, PortReport],
-) -> SubjectFacts:
-    """Return the subject's current state, with its job, its node's status, and who has acknowledged the failure."""
-    if not subject.outage.concerns_job:
-        presence = _node_presence(subject.outage.node, None, mirror, members)
-        return SubjectFacts(_refresh_alarm(subject, mirror), presence=presence)
-    state = mirror.states.get(subject.name)
-    job = get_job_definition(mirror, subject.name)
-    relapsed = False
-    if state is not None and (newest := state.value.outage) is not None and subject.trend is None:
-        if not subject.ended:
-            subject = _refresh_job(subject, newest, state.value)
-        elif subject.occasion is not NotificationReason.CLOSED:
-            relapsed = newest.is_broken()
-    elif state is not None and subject.trend is None and not subject.ended:
-        subject = _end_if_succeeded(subject, state.value)
-    acknowledgement = silences.acknowledgement(subject.name)
-    acknowledged_by = None if acknowledgement is None else acknowledgement.by
-    if subject.occasion is NotificationReason.TAKEN:
-        acknowledged_by = subject.by
-    presence = _node_presence(subject.outage.node, job, mirror, members)
-    if (ports := closed_ports.get(subject.outage.node)) and ports.blocks_runs:
-        presence = NodePresence.UNREACHABLE
-    return SubjectFacts(subject, job, presence=presence, is_broken_again=relapsed, acknowledged_by=acknowledged_by)
-
-
-def _end_if_succeeded(subject: NotificationSubject, state: JobState) -> NotificationSubject:
-    """Mark the subject as ended if its job has succeeded since. The job's state has no outage that would show this,
-    because disabling a job deletes its outage."""
-    ended = state.last_success or 0
-    if ended <= max(subject.outage.since, subject.outage.noticed):
-        return subject
-    flapping = subject.flapping and replace(subject.flapping, ended=ended)
-    return replace(subject, outage=replace(subject.outage, ended=ended), flapping=flapping)
-
-
-def _refresh_job(subject: NotificationSubject, newest: Outage, state: JobState) -> NotificationSubject:
-    """Update a subject whose outage was open when the notification was created. `newest` is the latest outage."""
-    outage = subject.outage
-    flapping = subject.flapping
-    if newest.since < outage.since:
-        return subject
-    if newest.problem is OutageKind.UNUSUAL and outage.problem is not OutageKind.UNUSUAL:  # unusual runs succeed
-        newest = replace(outage, ended=outage.ended or newest.since)
-    if flapping is not None and state.flapping is not None and state.flapping.since == flapping.since:
-        flapping = state.flapping
-    elif flapping is not None:
-        flapping = replace(flapping, ended=newest.ended)
-    # The subject keeps its own `recovery_due`, which says whether this particular receiver knew of the outage.
-    return replace(subject, outage=replace(newest, recovery_due=outage.recovery_due), flapping=flapping)
-
-
-def _refresh_alarm(subject: NotificationSubject, mirror: Mirror) -> NotificationSubject:
-    """Update a subject that is an alarm. If the alarm is deleted, a later notification has the time of its end."""
-    outage = subject.outage
-    if outage.ended or outage.problem is not OutageKind.FAULT:
-        return subject
-    if (stored := mirror.table(ALARMS).get(subject.name)) is not None and (alarm := stored.value).since == outage.since:
-        return replace(subject, outage=replace(outage, ended=alarm.ended, detail=alarm.text, title=alarm.title))
-    ends = (
-        other.outage
-        for notification in mirror.table(NOTIFICATIONS).values()
-        for other in notification.value.subjects
-        if other.ended and other.outage.since == outage.since and other.key == subject.key
-    )
-    return replace(subject, outage=next(ends, outage))
-
-
-def _node_presence(name: str, job: Job | None, mirror: Mirror, members: Iterable[Member]) -> NodePresence:
-    if name in mirror.drains:
-        return NodePresence.DRAINED
-    member = next((member for member in members if member.name == name), None) if name else None
-    if member is None or (member.is_alive and job is not None and member.has_lost_executor(job.executor)):
-        return NodePresence.UNKNOWN
-    return NodePresence.BACK if member.is_alive else NodePresence.AWAY
-
-
-def _find_blocked_jobs(name: str, mirror: Mirror) -> tuple[str, ...]:
-    """Return the dependent jobs that would run if the job `name` worked, direct children first."""
-    dependents = (stored.value for child in descendants(mirror, name) if (stored := mirror.jobs.get(child)) is not None)
-    enabled = (job for job in dependents if not (job.disabled or job.shadow))
-    return tuple(job.name for job in enabled if name in find_blocking_ancestors(mirror, job))
-
-
-# ---- Facts that must be read from the run history and the store.
 
 MAX_DETAILED_JOBS: Final = 3
 READ_TIMEOUT_SECONDS: Final = 10.0
@@ -160,12 +66,9 @@ class FactGatherer:
     ) -> MessageFacts:
         """Return the facts for a notification, without any that can't be read in time. With `separate`, each subject
         becomes a message of its own, so all subjects get details."""
-        members = self.members()
-        silences = self.silences.get()
+        refresher = SubjectRefresher(self.mirror, self.members(), self.silences.get(), self.closed_ports)
         exclusions = self.mirror.compiler.exclusions
-        current = (
-            current_facts(one, self.mirror, members, silences, self.closed_ports) for one in notification.subjects
-        )
+        current = map(refresher.current_facts, notification.subjects)
         jobs = [self._with_mirror_data(facts.with_check(self.checks)) for facts in current]
         order = sorted(range(len(jobs)), key=lambda index: _detail_priority(jobs[index]))
         for index in order if separate else order[:MAX_DETAILED_JOBS]:
@@ -262,6 +165,13 @@ class FactGatherer:
                 changes.append(JobChange(edit, fields))
             before = after
         return replace(facts, changes=tuple(changes))
+
+
+def _find_blocked_jobs(name: str, mirror: Mirror) -> tuple[str, ...]:
+    """Return the dependent jobs that would run if the job `name` worked, direct children first."""
+    dependents = (stored.value for child in descendants(mirror, name) if (stored := mirror.jobs.get(child)) is not None)
+    enabled = (job for job in dependents if not (job.disabled or job.shadow))
+    return tuple(job.name for job in enabled if name in find_blocking_ancestors(mirror, job))
 
 
 def _with_next_run(facts: SubjectFacts, exclusions: Exclusions, now: TimeNs) -> SubjectFacts:

@@ -161,7 +161,7 @@ class Outbox:
         for subject in entries:
             times = recent[subject.owner] if _is_rate_limited(subject) else ()
             limited_until = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
-            at_once = channel.keeps_incidents and (subject.urgent or subject.is_ended_or_acknowledged)
+            at_once = channel.keeps_incidents and subject.is_ended_or_acknowledged
             time = 0 if subject.urgent else max(quiet_end, limited_until) or grouped.get(_cause_key(subject), 0)
             if subject.instead_of and not time:
                 time = forwarding_deadlines[subject.urgent]

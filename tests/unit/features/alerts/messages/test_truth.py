@@ -6,6 +6,7 @@ import random
 import re
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock, call
 
 import pytest
 
@@ -274,3 +275,13 @@ async def test_no_message_says_what_does_not_hold(seed: int) -> None:
         assert not said, text
         assert (message.tone is Tone.BAD) == any(story.troubled), text
         assert story.node != "back" or "Until n2" not in text
+
+
+async def test_the_ends_of_many_deleted_alarms_are_found_in_one_pass(monkeypatch) -> None:
+    world, names = World(), [f"node/n{number}" for number in range(20)]
+    ends = [failed(name, **GONE, ended=NOW - number) for number, name in enumerate(names)]
+    world.mirror.table(NOTIFICATIONS)["1"] = Versioned(notification(*ends), 1)
+    monkeypatch.setattr(world.mirror, "table", Mock(wraps=world.mirror.table))
+    facts = await world.facts(notification(*(failed(name, **GONE) for name in names)))
+    assert [one.subject for one in facts.subjects] == ends
+    assert world.mirror.table.call_args_list.count(call(NOTIFICATIONS)) == 1
