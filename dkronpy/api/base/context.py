@@ -37,6 +37,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.resources import ClusterResources
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.history.contract import History
+from dkronpy.util.time_slices import cooperatively
 
 # ---- The parts of the agent that the API uses.
 
@@ -260,6 +261,10 @@ class ApiContext:
         jobs = self.jobs(request)
         await self.services.mirror.compiler.compile_pending(stored.value for stored in jobs)
         return jobs
+
+    async def compiled_definitions(self, request: Request) -> dict[str, Job]:
+        """Return the same jobs as `compiled_jobs`, by name."""
+        return {stored.value.name: stored.value async for stored in cooperatively(await self.compiled_jobs(request))}
 
     def job_body(self, request: Request, job: Versioned[Job]) -> bytes:
         """Return the JSON of a job as the request's caller may see it."""

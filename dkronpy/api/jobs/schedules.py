@@ -92,8 +92,8 @@ class ScheduleRoutes(ContextResource, tag="schedules"):
     @route("GET /v1/zones", Permission.VIEW, tag="jobs")
     async def list_zones(self, request: Request) -> dict[str, str]:
         """The IANA time zones of all jobs that have one of their own, by job."""
-        jobs = self._visibility_of(request).jobs
-        return {name: stored.value.timezone for name, stored in jobs.items() if stored.value.timezone}
+        jobs = cooperatively([*self._visibility_of(request).jobs.values()])
+        return {stored.value.name: stored.value.timezone async for stored in jobs if stored.value.timezone}
 
     @route("GET /v1/jobs/{job}/next", Permission.VIEW)
     async def next_fires(self, request: Request, stored: ExistingJob, count: FireCount) -> FiresSchema:

@@ -178,7 +178,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
 
     async def _take_snapshot(self, request: Request) -> TimelineBuilder:
         return TimelineBuilder(
-            jobs={stored.value.name: stored.value for stored in await self._context.compiled_jobs(request)},
+            jobs=await self._context.compiled_definitions(request),
             state=lambda name: state_of(self._mirror, name),
             exclusions=self._context.exclusions,
             candidates=candidates_of(self._services),
@@ -212,7 +212,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         if axis.start > snapshot.now:
             return runs, None
         # Executions are found by when they were due, so long ones must be looked for before the period.
-        longest = max((snapshot.state(name).longest for name in track.jobs), default=0)
+        longest = max([snapshot.state(name).longest async for name in cooperatively(track.jobs)], default=0)
         query = ExecutionQuery(node=node, since=max(axis.start - 2 * longest - DAY // 4, 0), until=axis.end)
         if track.kind is TrackKind.JOB:
             query = replace(query, job=track.name)

@@ -198,11 +198,12 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         to: At most 366 days after `from`. By default 31 days after it, or at the end of `away` if that is later.
         busiest: How many of the busiest minutes to return."""
         spec = _parse_request(as_object(body))
-        members = self._relevant_members(request)
+        members = await self._relevant_members(request)
         start, end = _resolve_period(spec, self._now())
         fleet = NodeAvailability(members, self._mirror.drains, _resolve_absences(spec, members, start, end))
         before, after = await self._build_scenarios(request, spec)
-        uncompiled = (job for job in after.jobs.values() if spec.calendars or job is not before.jobs.get(job.name))
+        proposed = cooperatively(after.jobs.values())
+        uncompiled = [job async for job in proposed if spec.calendars or job is not before.jobs.get(job.name)]
         await self._mirror.compiler.compile(uncompiled, after.exclusions)
         forecast = ScenarioComparison(before, after, fleet, start, end)
         changed = await self._slicer.run(forecast.compare_jobs(_make_time_limit(request, CHANGED_JOBS_SECONDS)))
@@ -225,14 +226,14 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
             shadows=WhatIfShadowsSchema(shadow_jobs, shadow_dependents) if shadow_jobs or shadow_dependents else UNSET,
         )
 
-    def _relevant_members(self, request: Request) -> Sequence[Member]:
+    async def _relevant_members(self, request: Request) -> Sequence[Member]:
         """Return the nodes that the caller may see, and the hidden nodes on which the caller's stored jobs run."""
         members = self._cluster.members()
         seen = self._context.scope(request).members
         if len(seen) == len(members):
             return members
-        jobs = (stored.value for stored in self._visibility_of(request).jobs.values())
-        choices = {(tuple(job.tags.items()), job.executor, job.executor_config.get("su", "")) for job in jobs}
+        jobs = cooperatively(stored.value for stored in self._context.jobs(request))
+        choices = {(tuple(job.tags.items()), job.executor, job.executor_config.get("su", "")) async for job in jobs}
         names = {member.name for member in seen}
         for tags, executor, su in choices:
             matching = expected_members(dict(tags), members)
@@ -245,10 +246,11 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         visibility = self._visibility_of(request)
         calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
         checked, _ = await validate_jobs(context, visibility, spec.jobs, calendars)
-        current = [stored.value for stored in await context.compiled_jobs(request)]
+        current = await context.compiled_definitions(request)
         if new_names := {plan.former_name: name for name, plan in checked.items() if plan.former_name}:
-            current = [after_renames(job, new_names) for job in current]  # A new name alone changes no run.
-        before = Scenario({job.name: job for job in current}, context.exclusions)
+            renamed = (after_renames(job, new_names) for job in current.values())  # A new name alone changes no run.
+            current = {job.name: job async for job in cooperatively(renamed)}
+        before = Scenario(current, context.exclusions)
         errors = [
             *_deletion_errors("job", spec.deleted_jobs, before.jobs, checked),
             *_deletion_errors("calendar", spec.deleted_calendars, context.calendars, spec.calendars),

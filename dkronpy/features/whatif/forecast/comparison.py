@@ -95,6 +95,8 @@ class ScenarioComparison:
     end: TimeNs
 
     def __post_init__(self) -> None:
+        # Unlike a set, a dictionary keeps the names nearly in order, which makes sorting a million of them quick.
+        self._names = sorted({**self._before.jobs, **self._after.jobs})
         self._series_cache: dict[Hashable, FireSeries] = {}
         self._pairs: dict[str, tuple[FireSeries | None, FireSeries | None]] = {}
         """The scheduled times before and after the change, of each job that `compare_jobs` has examined."""
@@ -106,7 +108,7 @@ class ScenarioComparison:
     def compare_jobs(self, has_time_left: Callable[[], bool]) -> IncrementalWork[list[ChangedRuns]]:
         """Return the jobs whose scheduled runs change, sorted by name."""
         candidates: dict[str, tuple[NodeShortage, ...]] = {}
-        for name in sorted(self._before.jobs.keys() | self._after.jobs.keys()):
+        for name in self._names:
             old = self._before.jobs.get(name)
             shortages = self._shortages(name)
             is_edited = old is None or old is not self._after.jobs.get(name)
@@ -144,7 +146,7 @@ class ScenarioComparison:
         """Return the jobs that would run differently after their parents, by name."""
         children = defaultdict[str, list[str]](list)
         own_effects: dict[str, tuple[bool, Effect | None]] = {}
-        for name in self._before.jobs.keys() | self._after.jobs.keys():
+        for name in self._names:
             trigger = self._dependency_key(self._after, name)
             effects = set[Effect]()
             if trigger is not None:
@@ -179,7 +181,7 @@ class ScenarioComparison:
         """Return up to when the runs of all jobs were counted, and the busiest minutes before and after the change."""
         before = Counter[FireSeries | None]()
         after = Counter[FireSeries | None]()
-        for name in self._before.jobs.keys() | self._after.jobs.keys():
+        for name in self._names:
             if not self.stays_shadow(name):
                 old, new = self._pairs.get(name) or (self._get_series(self._after, name),) * 2
                 before[old] += 1

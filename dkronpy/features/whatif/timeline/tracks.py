@@ -33,6 +33,8 @@ POSSIBLE_STATE: Final = "possible"
 MAX_FORECAST_STEPS: Final = 60_000
 """A step places one fire, or one burst of close fires, on one track."""
 MAX_FORECAST_STEPS_PER_JOB: Final = 10_000
+MAX_IDLE_SEARCHES: Final = 10_000
+"""A suspended search for a job's fires takes about 1 kB. Further jobs start theirs again if their turn ever comes."""
 _STATES_WORST_FIRST: Final = (
     ExecutionState.RUNNING,
     ExecutionState.DISPATCHED,
@@ -97,7 +99,7 @@ class FireForecast(NamedTuple):
 
     def known_until(self, track: Track) -> TimeNs | None:
         """Return the time from which fires are missing on the track, if any are."""
-        return min((self.truncated_at[name] for name in self.truncated_at.keys() & track.jobs.keys()), default=None)
+        return min(filter(None, map(self.truncated_at.get, track.jobs)), default=None)
 
 
 @dataclass(frozen=True)
@@ -150,23 +152,31 @@ class TimelineBuilder:
         for track in tracks:
             weights.update(track.jobs.keys())
             yield
-        heap: list[tuple[int, str, int, RunInterval, Iterator[tuple[RunInterval, int]]]] = []
+        heap: list[tuple[TimeNs, str]] = []
+        searches: dict[str, tuple[RunInterval, int, Iterator[tuple[RunInterval, int]]]] = {}
 
         def advance(steps: Iterator[tuple[RunInterval, int]]) -> None:
             for interval, cost in islice(steps, 1):
-                heapq.heappush(heap, (interval.start, interval.job, cost, interval, steps))
+                heapq.heappush(heap, (interval.start, interval.job))
+                searches[interval.job] = interval, cost, steps
 
         for name in weights:
             advance(self._future_intervals(self.jobs[name], start, end, unit))
+            if len(searches) > MAX_IDLE_SEARCHES:
+                del searches[name]
             yield
         forecast = FireForecast({}, {})
         spent = Counter[str]()
         total = 0
         while heap:
-            time, name, cost, interval, steps = heapq.heappop(heap)
+            time, name = heapq.heappop(heap)
+            search = searches.pop(name, None)
             if total >= MAX_FORECAST_STEPS or spent[name] >= MAX_FORECAST_STEPS_PER_JOB:
                 forecast.truncated_at[name] = time
+            elif search is None:
+                advance(self._future_intervals(self.jobs[name], start, end, unit))
             else:
+                interval, cost, steps = search
                 spent[name] += cost
                 total += cost + weights[name] - 1
                 if interval.count:

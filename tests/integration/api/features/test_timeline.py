@@ -154,6 +154,17 @@ async def test_what_is_cut_off_is_said(node: ApiNode, api: TestClient, monkeypat
     assert (await rows(api, job="b"))["b"]["known_until"] == "2027-01-04T16:00:00Z"
 
 
+@pytest.mark.parametrize("steps", [2, 20, 1000])
+async def test_a_forecast_is_the_same_if_it_saves_memory(node: ApiNode, api: TestClient, monkeypatch, steps) -> None:
+    for name, schedule in {"a": "30 * * * *", "b": "0 */3 * * *", "c": "@manually", "d": "10,30 * * * *"}.items():
+        await usual(node, api, name, schedule, 1)
+    monkeypatch.setattr(tracks, "MAX_FORECAST_STEPS", steps)
+    expected = await rows(api)
+    assert expected["d"]["bars"]
+    monkeypatch.setattr(tracks, "MAX_IDLE_SEARCHES", 1)
+    assert await rows(api) == expected
+
+
 @pytest.mark.parametrize(
     ("query", "field"),
     [("by=owner", "by"), ("to=2028-01-01T00:00:00Z", "to"), ("from=x", "from"), ("cells=0", "cells")],
