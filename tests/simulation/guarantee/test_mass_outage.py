@@ -190,3 +190,19 @@ def test_many_alarms_do_not_crowd_the_jobs_out_of_a_message(monkeypatch) -> None
     box.add(("ops", ""), "", [*jobs, *alarms], MINUTE)
     pages = [([*one.subjects], one.more) for one in box.notifications.values()]
     assert pages == [(alarms[:12], 0), (alarms[12:], 0), (jobs[:12], 18)]
+
+
+@pytest.mark.parametrize("held_by", ["threshold", "silence"])
+def test_a_flood_hides_no_outage_that_ends_soon_after_its_message_is_due(held_by) -> None:
+    world = Watched()
+    notify = parse_document(NotifySettings, {"after": "2m"} if held_by == "threshold" else {})
+    world.put(Job("job", schedule="*/5 * * * * *", notify=notify))
+    if held_by == "silence":
+        world.silence(jobs=("job",), until=world.now + 2 * MINUTE)
+    world.duration, world.fail_rate = 0, 1.0
+    world.run(110 * SECOND)
+    raise_one_by_one(world, ["disk/n1", "disk/n2", "disk/n3"])
+    world.run(20 * SECOND)
+    world.fail_rate = 0.0
+    world.run(2 * MINUTE)
+    assert "job" in count_reports(world)

@@ -99,9 +99,11 @@ def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> Increme
     pending = alerts.pending
     now = alerts.scheduler.now
     times = yield from evaluate_alarms(alerts, batch)
-    for silence in pending.silences.values():
-        times += filter(None, (silent_until(silence, now) or next_window(silence, now), silence.until))
     pending.schedule_evaluation("", min(times, default=None))
+    # A flood must not postpone these batches, because that would prolong the silences.
+    for silence in pending.silences.values():
+        for time in filter(None, (silent_until(silence, now) or next_window(silence, now), silence.until)):
+            pending.start_batch_by(time)
     for (receiver, team), subjects in batch.subjects.items():
         for start in range(0, len(subjects), MAX_SUBJECTS_PER_STEP):
             part = subjects[start : start + MAX_SUBJECTS_PER_STEP]

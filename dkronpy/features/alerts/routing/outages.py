@@ -188,7 +188,7 @@ def record_success(
 
 def _is_notification_overdue(alerts: AlertState, name: str, state: JobState, outage: Outage) -> bool:
     """Return whether the outage has lasted for the job's `notify.after`, but nobody was notified. That happens if a
-    change of leader delays the notification batch."""
+    change of leader or a flood delays the notification batch."""
     job = alerts.scheduler.known_job(name)
     if job is None or not job.notify.min_outage_duration or state.told is None:
         return False

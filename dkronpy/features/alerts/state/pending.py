@@ -78,7 +78,7 @@ class PendingAlerts:
         """Jobs whose next success may end a silence."""
         self.silence_index = SilenceIndex(silences)
         self._evaluation_times: dict[str, TimeNs] = {}
-        """The time of each job's next evaluation. The key "" stands for alarms and silences."""
+        """The time of each job's next evaluation. The key "" stands for alarms."""
         self._heap: list[tuple[TimeNs, str]] = []
         """The same times as a heap. Entries that disagree with `_evaluation_times` are stale, and are skipped."""
         self.to_delete: list[tuple[str, str]] = []
@@ -92,7 +92,7 @@ class PendingAlerts:
                 if state.told is not None and (log := state.told.log_at(self.last_batch_id)).heard and log.opened_as:
                     self.incident_owners[log.opened_as] = name
         if self.jobs or self.alarms or self.silences:
-            self._start_batch_by(now + min(self.batch_delay, _FIRST_BATCH_DELAY_NS))
+            self.start_batch_by(now + min(self.batch_delay, _FIRST_BATCH_DELAY_NS))
 
     def _is_open(self, state: JobState) -> bool:
         log = state.told
@@ -117,7 +117,7 @@ class PendingAlerts:
         """Queue jobs for the next batch."""
         self.jobs.update(dict.fromkeys(jobs))
         if self.jobs:
-            self._start_batch_by(now + self.batch_delay)
+            self.start_batch_by(now + self.batch_delay)
 
     def set_alarm(self, name: str, alarm: Alarm | None, now: TimeNs) -> None:
         """Apply a changed alarm. None means that the alarm was deleted."""
@@ -126,7 +126,7 @@ class PendingAlerts:
         else:
             self.alarms[name] = alarm
             due = min(alarm.since, now) + self.batch_delay
-            self._start_batch_by(due if name in URGENT_ALARMS else max(due, self._pacer.not_before))
+            self.start_batch_by(due if name in URGENT_ALARMS else max(due, self._pacer.not_before))
 
     def set_silence(self, id: str, silence: Silence | None, now: TimeNs) -> None:
         """Apply a new or deleted (None) silence, and have the affected jobs evaluated without delay."""
@@ -137,15 +137,15 @@ class PendingAlerts:
         is_awaited = any(one.until_success for one in self.silence_index.of_job(changed.job).values())
         (self.awaiting_success.add if is_awaited else self.awaiting_success.discard)(changed.job)
         self.jobs.update(dict.fromkeys((changed.job,) if changed.job else self.open_jobs))
-        self._start_batch_by(now)
+        self.start_batch_by(now)
 
     def channels_changed(self, now: TimeNs) -> None:
         """Queue all open jobs and alarms, because they may have new receivers."""
         self.add(self.open_jobs, now)
         if self.alarms:
-            self._start_batch_by(now + self.batch_delay)
+            self.start_batch_by(now + self.batch_delay)
 
-    def _start_batch_by(self, until: TimeNs) -> None:
+    def start_batch_by(self, until: TimeNs) -> None:
         self._batch_deadline = until if self._batch_deadline is None else min(until, self._batch_deadline)
 
     # ---- batches
@@ -156,7 +156,7 @@ class PendingAlerts:
         return self.batch is not None or len(self.to_delete) > 0
 
     def schedule_evaluation(self, name: str, at: TimeNs | None) -> None:
-        """Set or clear the time of a job's next evaluation. The name "" stands for alarms and silences."""
+        """Set or clear the time of a job's next evaluation. A flood may postpone it. The name "" stands for alarms."""
         if at is None:
             self._evaluation_times.pop(name, None)
         elif self._evaluation_times.get(name) != at:
