@@ -42,9 +42,12 @@ class Stage:
     answers: dict[tuple[str, DriverOperation], dict[str, Any]] = field(default_factory=dict)
     """What a node answers instead of success."""
     asked: list[tuple[str, DriverOperation, str]] = field(default_factory=list)
+    posting: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Nodes wait for the API's response, which could otherwise show a cutover that has already ended."""
 
     async def ask(self, question: DriverRequest) -> DriverResponse:
-        names = [subject.job.name for subject in question.subjects]
+        async with self.posting:
+            names = [subject.job.name for subject in question.subjects]
         self.asked += [(question.node, question.errand, name) for name in names]
         success = {"cut": self.node.now} if question.errand in (DriverOperation.STOP, DriverOperation.RESUME) else {}
         answer = self.answers.get((question.node, question.errand), success)
@@ -57,7 +60,7 @@ class Stage:
             assert response.status == 204
 
     async def post(self, path: str, **body: Any) -> dict[str, Any]:
-        async with self.api.post(f"/v1/jobs/{path}", json=body) as response:
+        async with self.posting, self.api.post(f"/v1/jobs/{path}", json=body) as response:
             assert response.status in (200, 202), await response.text()
             return await response.json()
 

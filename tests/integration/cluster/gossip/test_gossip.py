@@ -43,7 +43,6 @@ from dkronpy.core.values.units import SECOND, parse_duration
 from tests.conftest import FULL
 from tests.support.agents.serf import HOST, OurNode, our_node
 from tests.support.faults.datagrams import mutated
-from tests.support.machine import measured
 from tests.support.mentions import Mentions
 from tests.support.waiting import eventually
 
@@ -315,6 +314,16 @@ async def test_the_newer_of_two_nodes_with_the_same_name_ends(tmp_path: Path) ->
         await settled(nodes, {f"n{number}" for number in range(4)})
 
 
+async def longest_stall(seconds: float) -> float:
+    """Wait, and return the longest delay of the nodes' event loop. Another thread may keep running during it."""
+    clock, interval = asyncio.get_running_loop().time, 0.005
+    end, stall = clock() + seconds, 0.0
+    while (before := clock()) < end:
+        await asyncio.sleep(interval)
+        stall = max(stall, clock() - before - interval)
+    return stall
+
+
 async def test_a_node_without_udp_does_not_fail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Pings over TCP get through."""
     send = GossipDriver._send
@@ -329,12 +338,11 @@ async def test_a_node_without_udp_does_not_fail(tmp_path: Path, monkeypatch: pyt
         await settled(nodes, {"n0", "n1"})
         monkeypatch.setattr(GossipDriver, "_send", only_to_the_others)
         for _ in range(20):
-            with measured() as machine:
-                await asyncio.sleep(3)
+            stall = await longest_stall(seconds=3)
             if nodes[0].members()["n1"].status is MemberStatus.ALIVE:
                 break
             # A suspended node can't answer in time, and the one without UDP never learns that it is suspected.
-            assert machine.stall > PROBE / 4, "a node was declared dead although the machine was not stalled"
+            assert stall > PROBE / 4, "a node was declared dead although it was not stalled"
             await settled(nodes, {"n0", "n1"})
         else:
             pytest.fail("the machine never ran for 3 s without stalling")
