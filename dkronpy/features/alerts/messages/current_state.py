@@ -24,7 +24,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 
 @dataclass(eq=False, repr=False)
 class SubjectRefresher:
-    """Serves one message or one response."""
+    """Use a new instance for each message or response, because it caches the ended alarms."""
 
     _mirror: Mirror
     _members: Sequence[Member]
@@ -67,7 +67,7 @@ class SubjectRefresher:
 
     @cached_property
     def _ended_alarms(self) -> dict[tuple[str, TimeNs], Outage]:
-        """The alarms by name and start. Once an alarm is deleted, only a notification has the time of its end."""
+        """The ended alarms by name and start time. Once an alarm is deleted, only notifications record its end."""
         return {
             (subject.name, subject.outage.since): subject.outage
             for notification in self._mirror.table(NOTIFICATIONS).values()

@@ -21,8 +21,8 @@ REBOOT_GRACE_NS: Final = 10 * MINUTE
 
 
 def find_alarm_reports(alerts: AlertState) -> dict[tuple[str, str, TimeNs], str]:
-    """Return the id of the newest notification by channel, name of a stored alarm, and its end or 0. Nothing else
-    records who knows of an alarm."""
+    """Map (channel, alarm name, end time or 0) to the id of the newest notification about each stored alarm. Nothing
+    else records who knows of an alarm."""
     alarms = alerts.pending.alarms
     return {
         (notification.channel, subject.name, subject.outage.ended): id

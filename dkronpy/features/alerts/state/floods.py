@@ -33,9 +33,9 @@ class BatchPacer:
 
 
 def forwarding_deadline(earlier: Iterable[Notification], now: TimeNs) -> TimeNs:
-    """Return until when a default channel collects the failures of unreachable receivers, or 0 if it doesn't. `earlier`
-    are its messages with such failures."""
-    times = (max(one.made, 0 if one.error else one.not_before) for one in earlier)  # A retry is no further message.
+    """Return when a default channel may get its next forwarded message, or 0 for at once. `earlier` has the messages
+    that were already forwarded to it."""
+    times = (max(one.made, 0 if one.error else one.not_before) for one in earlier)  # Retries don't count.
     recent = [time for time in times if now - FORWARDING_WINDOW_NS < time <= now]
     deadline = max(recent) + FORWARDING_INTERVAL_NS if len(recent) >= FLOOD_THRESHOLD else 0
     return deadline if deadline > now else 0

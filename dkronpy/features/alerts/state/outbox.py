@@ -113,10 +113,9 @@ class Outbox:
         """Return the newest message for each job and receiver, including unsent messages."""
         newest: dict[str, LastMessages] = {}
         for notification in sorted(self.notifications.values(), key=lambda one: (not one.ended, one.ended)):
-            receiver = notification.receiver
             for subject in notification.subjects:
                 if subject.outage.concerns_job and subject.trend is None:
-                    newest.setdefault(subject.name, {})[receiver] = notification, subject
+                    newest.setdefault(subject.name, {})[notification.receiver] = notification, subject
         return newest
 
     def is_delayed(self, receiver: RecipientKey, key: str, now: TimeNs) -> bool:
@@ -139,8 +138,8 @@ class Outbox:
         newest = {subject.topic: subject for subject in subjects}
         for id, notification in _waiting(self._index.about(receiver, (key for key, _ in newest)), now):
             for old in notification.subjects:
-                if (topic := old.topic) in newest:
-                    newest[topic] = _supersede(old, newest[topic])
+                if old.topic in newest:
+                    newest[old.topic] = _supersede(old, newest[old.topic])
             self._withdraw(id, newest)
         self._schedule(receiver, team, [*newest.values()], now)
 
