@@ -47,6 +47,7 @@ class LogFollower:
         """The file's position in the log. It is None if unknown, or if the log does not continue from there."""
         self._behind_since: float | None = None
         self._copying = False
+        self._backing_off = False
         self._follows = False
         self._resync = ReplicaResync(self.log, self._file, self._peer_addresses, self._report_progress)
         self._next_repair = 0.0
@@ -100,7 +101,9 @@ class LogFollower:
             except HistoryError as error:
                 failures.failed("this server's history is not up to date, trying again: %s", error)
                 self._set_error(error)
+                self._backing_off = True
                 await asyncio.sleep(backoff.next_delay())
+                self._backing_off = False
             else:
                 failures.succeeded()
                 backoff.reset()
@@ -192,13 +195,19 @@ class LogFollower:
             self._up_to_date.clear()
         await self._look_for_damage()
         try:
-            if self._copying:
-                await self.log.write_checkpoint(self._name, START_POSITION)
-            elif self._position != self.log.checkpoints.get(self._name):
-                await self.log.write_checkpoint(self._name, self._position)
+            await self._update_checkpoint()
             await self.log.trim({self._name, *self._peer_addresses()})
         except StoreError as error:  # writers report a log that is too long
             log.debug("can't trim the history's log, trying again: %s", error)
+
+    async def _update_checkpoint(self) -> None:
+        """Tell the peers which entries this server needs. After a start or a copy, the old checkpoint stays until the
+        file's position is known. Without it, the peers would delete the next entries and force another copy."""
+        is_finding_position = self._position is None and not self._backing_off
+        if self._copying:
+            await self.log.write_checkpoint(self._name, START_POSITION)
+        elif not is_finding_position and self._position != self.log.checkpoints.get(self._name):
+            await self.log.write_checkpoint(self._name, self._position)
 
     async def _look_for_damage(self) -> None:
         try:

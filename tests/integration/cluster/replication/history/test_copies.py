@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import shutil
 import sqlite3
+from collections import Counter
 from contextlib import closing
 from itertools import count
 from typing import TYPE_CHECKING, BinaryIO
@@ -12,6 +13,7 @@ from typing import TYPE_CHECKING, BinaryIO
 import pytest
 
 from dkronpy.cluster.replication.history import log, transfer
+from dkronpy.cluster.replication.history.resync import ReplicaResync
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from tests.integration.storage.history.conftest import T0, piece, ran, sqlite
 from tests.support.storage.replicas import ERA, comes_true
@@ -81,7 +83,10 @@ async def test_a_long_absence_ends_with_a_copy(
     assert three.path.stat().st_mode & 0o777 == 0o600
 
 
-async def test_the_source_keeps_writing_and_the_log_waits(servers: Replicas, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_source_keeps_writing_and_the_log_waits(
+    servers: Replicas, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level("INFO")
     monkeypatch.setattr(log, "MAX_BYTES_FOR_ABSENT_SERVER", 0)
     one, _ = await servers.grown(2)
     await fill(one)
@@ -102,8 +107,47 @@ async def test_the_source_keeps_writing_and_the_log_waits(servers: Replicas, mon
             break
     await joining
     assert three.history.fault is None
+    assert caplog.text.count("s3 has copied the history") == 1
     assert len((await servers.same())["output"]) == 260
     await comes_true(lambda: not servers.log())
+
+
+@pytest.mark.parametrize("after", ["a copy", "a restart"])
+async def test_the_log_waits_while_a_server_looks_for_its_position(
+    servers: Replicas, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, after: str
+) -> None:
+    one, *_ = await servers.grown(2)
+    three = servers.add()
+    if after == "a restart":
+        await three.join()
+        await one.history.write([ran("before", T0)], [])
+        await comes_true(lambda: not servers.log())
+        await three.stop()
+    find_position, trim = ReplicaResync.find_position, log.HistoryLog.trim
+    trims, looking, may_find = Counter(), asyncio.Event(), asyncio.Event()
+
+    async def find_slowly(resync: ReplicaResync) -> log.LogPosition | None:
+        if (position := await find_position(resync)) is not None:
+            looking.set()
+            await may_find.wait()
+        return position
+
+    async def count_trims(history_log: log.HistoryLog, members: set[str]) -> None:
+        await trim(history_log, members)
+        trims[history_log] += 1
+
+    monkeypatch.setattr(ReplicaResync, "find_position", find_slowly)
+    joining = asyncio.create_task(three.join())
+    await looking.wait()
+    await fill(one, runs=5)
+    monkeypatch.setattr(log.HistoryLog, "trim", count_trims)
+    await comes_true(lambda: len(trims) == 3 and min(trims.values()) >= 5)
+    caplog.clear()
+    with caplog.at_level("INFO"):
+        may_find.set()
+        await joining
+    assert "copied the history" not in caplog.text
+    assert len((await servers.same())["output"]) == 5
 
 
 async def test_two_servers_join_at_once(servers: Replicas) -> None:
