@@ -40,15 +40,21 @@ def add_receiver(server: ClusterNode, by: str, url: str, name: str) -> None:
         server.call("PUT", f"/v1/roles/{name}", {"level": "viewer", "jobs": [name]})
 
 
-def add_failing_jobs(server: ClusterNode, by: str, url: str, names: list[str]) -> None:
-    """Create the jobs, and return when they are due."""
+def failing_job_fields(by: str, url: str, name: str) -> dict[str, object]:
+    fields: dict[str, object] = {"executor_config": {"method": "GET", "url": url, "expectCode": "201"}}
+    if by == "owner":
+        fields |= {"owner_email": f"{name}@example.com", "notify": {"to": ["owner"]}}
+    return fields
+
+
+def add_simultaneous_jobs(
+    server: ClusterNode, url: str, names: list[str], fields: Callable[[str], dict[str, object]]
+) -> None:
+    """Create jobs that fire in the same second, and return when they are due."""
     due = int(time.time() + 10 + len(names) / 300)
 
     def job(name: str) -> dict[str, object]:
-        fields = {"executor_config": {"method": "GET", "url": url, "expectCode": "201"}}
-        if by == "owner":
-            fields |= {"owner_email": f"{name}@example.com", "notify": {"to": ["owner"]}}
-        return callback_job(name, f"@at {format_rfc3339(due * SECOND)}", url) | ON_ONE_SERVER | fields
+        return callback_job(name, f"@at {format_rfc3339(due * SECOND)}", url) | ON_ONE_SERVER | fields(name)
 
     for start in range(0, len(names), JOBS_PER_REQUEST):
         server.call("POST", "/v1/apply", {"jobs": [*map(job, names[start : start + JOBS_PER_REQUEST])]})
@@ -57,12 +63,12 @@ def add_failing_jobs(server: ClusterNode, by: str, url: str, names: list[str]) -
     time.sleep(due - time.time())
 
 
-def wait_for_messages(receivers: Callable[[], Iterable[str]], options: argparse.Namespace) -> None:
+def wait_for_messages(receivers: Callable[[], Iterable[str]], customers: int, seconds: int) -> None:
     """Wait until each customer has a message or the time is up, and print how many have one."""
-    end = time.time() + options.seconds
-    while len(counts := Counter(receivers())) < options.customers and time.time() < end:
+    end = time.time() + seconds
+    while len(counts := Counter(receivers())) < customers and time.time() < end:
         time.sleep(0.5)
-    print(f"{len(counts):,} of {options.customers:,} notified, {counts.total() - len(counts)} repeated messages")
+    print(f"{len(counts):,} of {customers:,} notified, {counts.total() - len(counts)} repeated messages")
 
 
 def main() -> None:
@@ -92,7 +98,7 @@ def main() -> None:
         server.call("POST", "/v1/jobs", callback_job("tick", "@every 1s", tick_url) | ON_ONE_SERVER)
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(partial(add_receiver, server, options.by, hook_url), names))
-        add_failing_jobs(server, options.by, job_url, names)
+        add_simultaneous_jobs(server, job_url, names, partial(failing_job_fields, options.by, job_url))
         epoch = server.call("GET", "/v1/overview")["epoch"]
         receivers = {
             "owner": lambda: [one.receivers[0] for one in mail.mails if one.receivers[0].startswith("customer")],
@@ -100,7 +106,7 @@ def main() -> None:
             "team": lambda: [call.header("idempotency-key") for call in hooks],
         }
         with phase("from the fire to the last message", ticks):
-            wait_for_messages(receivers[options.by], options)
+            wait_for_messages(receivers[options.by], options.customers, options.seconds)
         print(f"{cluster.wait_for_leader().call('GET', '/v1/overview')['epoch'] - epoch} changes of leader")
 
 

@@ -191,7 +191,7 @@ class Region:
             rng=random.Random(1),
             lost_after=120 * SECOND,
             holds_lease=lambda: True,
-            tasks=[partial(AlertTask, self._send), ReportTask.for_term],
+            tasks=[partial(AlertTask, self._send), partial(ReportTask.for_term, on_overflow=lambda _: None)],
             suspension=StandbyHolder(self.mirror, liaison.determine_role, liaison.peer_updates),
         )
         async with asyncio.TaskGroup() as group:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 from dkronpy.core.options.processors import is_known
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.features.feature import Feature, FeatureHost
+from dkronpy.features.reports.overflow import OverflowMonitor
 from dkronpy.features.reports.receivers import end_report_receivers
 from dkronpy.features.reports.reporter import ReportTask
 
@@ -17,7 +17,9 @@ class ReportsFeature(Feature):
         super().__init__(host)
         alerts = host.get_feature(AlertsFeature)
         alerts.report_receivers = end_report_receivers
-        self.term_tasks = [partial(ReportTask.for_term, output_mailer=alerts.output_mailer)]
+        monitor = OverflowMonitor(host.local_now)
+        self.checks = [monitor.check]
+        self.term_tasks = [lambda term: ReportTask.for_term(term, monitor.record_drop, alerts.output_mailer)]
 
     def missing_requirements(self) -> Sequence[str]:
         return [

@@ -4,90 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import json
-import logging
 import re
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from email.message import EmailMessage
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import quote, urlencode, urlsplit
+
+import aiohttp
 
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.config.go_template import parse_go_template
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import DRILL_JOB_NAME
-from dkronpy.core.model.runs.execution import Execution
 from dkronpy.features.alerts.messages import mail
-from dkronpy.features.alerts.messages.http import DeliveryError, PermanentDeliveryError, send_request
+from dkronpy.features.alerts.messages.http import DeliveryError, create_session, send_request
 from dkronpy.features.alerts.messages.markup import escape_for_slack, without_mentions
 from dkronpy.features.reports.report import DkronReport
 from dkronpy.util.plain_text import sanitize_text
-
-log = logging.getLogger(__name__)
-
-# ---- Delivers reports to one receiver without letting it hold up anything else.
-
-MAX_CONCURRENT_DELIVERIES: Final = 10
-MAX_WAITING_REPORTS: Final = 10_000
-"""This limit applies to each receiver, and a report takes about 5 kB. Further reports are given up at once."""
-ATTEMPT_TIMEOUT_SECONDS: Final = 30.0
-RETRY_DELAYS_SECONDS: Final = (1.0, 5.0, 30.0)
-ERROR_LOG_INTERVAL_SECONDS: Final = 60.0
-
-Result = TypeVar("Result")
-
-
-class ReportSender:
-    """Limits and retries the deliveries to one receiver. `count` gets `delivered` or `given_up` for each report."""
-
-    def __init__(self, receiver: str, count: Callable[[str], None]) -> None:
-        self._receiver = receiver
-        self._count = count
-        self._slots = asyncio.Semaphore(MAX_CONCURRENT_DELIVERIES)
-        self._waiting = 0
-        self._unlogged = 0
-        self._last_logged_at = float("-inf")
-
-    async def deliver(self, execution: Execution, send: Callable[[], Awaitable[Result]]) -> Result | None:
-        """Send a report, with retries after a DeliveryError. Return the result, or None after giving up."""
-        if self._waiting >= MAX_WAITING_REPORTS:
-            self._give_up(execution, f"{MAX_WAITING_REPORTS} others are waiting")
-            return None
-        self._waiting += 1
-        try:
-            for wait in (0.0, *RETRY_DELAYS_SECONDS):
-                await asyncio.sleep(wait)
-                async with self._slots:
-                    try:
-                        result = await send()
-                    except PermanentDeliveryError as error:
-                        reason = str(error)
-                        break
-                    except DeliveryError as error:
-                        reason = str(error)
-                    except Exception as error:  # the leader must go on
-                        log.exception("a report to %s failed", self._receiver)
-                        reason = f"unexpected {type(error).__name__}"
-                    else:
-                        self._count("delivered")
-                        return result
-            self._give_up(execution, reason)
-            return None
-        finally:
-            self._waiting -= 1
-
-    def _give_up(self, execution: Execution, reason: str) -> None:
-        """Count a report that was given up, and log it unless another report was logged recently."""
-        self._count("given_up")
-        now = asyncio.get_running_loop().time()
-        if now < self._last_logged_at + ERROR_LOG_INTERVAL_SECONDS:
-            self._unlogged += 1
-            return
-        others = f" (and {self._unlogged} others before)" if self._unlogged else ""
-        fields = {"job": execution.job, "execution": execution.id}
-        log.error("gave up a report to %s%s: %s", self._receiver, others, reason, extra=fields)
-        self._last_logged_at = now
-        self._unlogged = 0
-
 
 # ---- Writes the mail about an execution, with Dkron's subject and text.
 
@@ -141,6 +74,7 @@ def render(template: str, headers: Mapping[str, str], url: str, report: DkronRep
 MAIL_RECEIVER: Final = "mail"
 WEBHOOK_RECEIVER: Final = "webhook"
 CRONITOR_RECEIVER: Final = "cronitor"
+ATTEMPT_TIMEOUT_SECONDS: Final = 30.0
 _MAX_CRONITOR_MESSAGE_CHARS: Final = 300
 
 
@@ -165,28 +99,40 @@ def end_report_receivers(settings: Settings, job: Job) -> Iterator[str]:
         yield CRONITOR_RECEIVER
 
 
-async def send_report(receiver: str, report: DkronReport, job: Job, settings: Settings, mailer: mail.Mailer) -> None:
-    """Send a report to one receiver, unless the settings no longer name the receiver. Raises DeliveryError."""
-    ended = report.execution.state.is_final
-    if receiver not in (end_report_receivers(settings, job) if ended else start_report_receivers(settings)):
-        return
-    if receiver == MAIL_RECEIVER:  # SMTP has its own timeouts
-        receivers = mail.parse_addresses(job.owner_email)
-        message = compose(report, settings, mail.choose_sender(None, settings), receivers)
-        await mailer.send(mail_id(report), message, mail.choose_mail_server(None, settings), receivers, settings)
-        return
-    try:
-        async with asyncio.timeout(ATTEMPT_TIMEOUT_SECONDS):
-            if receiver == CRONITOR_RECEIVER:
-                url = _cronitor_url(settings.cronitor_endpoint, report)
-                await send_request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint])
-            else:
-                await _call_webhook(report, settings)
-    except TimeoutError:
-        raise DeliveryError(f"it took more than {ATTEMPT_TIMEOUT_SECONDS:.0f} seconds") from None
+class ReportClient:
+    """Sends reports, and keeps HTTP connections open between them."""
+
+    def __init__(self) -> None:
+        self._mailer = mail.Mailer()
+        self._session: aiohttp.ClientSession | None = None
+        self._session_lock = asyncio.Lock()
+
+    async def aclose(self) -> None:
+        if self._session is not None:
+            await self._session.close()
+
+    async def send(self, receiver: str, report: DkronReport, job: Job, settings: Settings) -> None:
+        """Send a report to one receiver, unless the settings no longer name the receiver. Raises DeliveryError."""
+        ended = report.execution.state.is_final
+        if receiver not in (end_report_receivers(settings, job) if ended else start_report_receivers(settings)):
+            return
+        if receiver == MAIL_RECEIVER:  # SMTP has its own timeouts
+            receivers = mail.parse_addresses(job.owner_email)
+            message = compose(report, settings, mail.choose_sender(None, settings), receivers)
+            server = mail.choose_mail_server(None, settings)
+            await self._mailer.send(mail_id(report), message, server, receivers, settings)
+            return
+        async with self._session_lock:
+            self._session = self._session or await create_session()
+        call = _call_cronitor if receiver == CRONITOR_RECEIVER else _call_webhook
+        try:
+            async with asyncio.timeout(ATTEMPT_TIMEOUT_SECONDS):
+                await call(self._session, report, settings)
+        except TimeoutError:
+            raise DeliveryError(f"it took more than {ATTEMPT_TIMEOUT_SECONDS:.0f} seconds") from None
 
 
-async def _call_webhook(report: DkronReport, settings: Settings) -> None:
+async def _call_webhook(session: aiohttp.ClientSession, report: DkronReport, settings: Settings) -> None:
     if report.execution.state.is_final:
         setting = "webhook-endpoint"
         url = settings.webhook_endpoint
@@ -195,7 +141,12 @@ async def _call_webhook(report: DkronReport, settings: Settings) -> None:
         setting = "pre-webhook-endpoint"
         url = settings.pre_webhook_endpoint
         body, headers = render(settings.pre_webhook_payload, dict(settings.pre_webhook_headers), url, report)
-    await send_request("POST", url, body, setting, headers=headers, secrets=[url, *headers.values()])
+    await send_request("POST", url, body, setting, headers=headers, secrets=[url, *headers.values()], session=session)
+
+
+async def _call_cronitor(session: aiohttp.ClientSession, report: DkronReport, settings: Settings) -> None:
+    url = _cronitor_url(settings.cronitor_endpoint, report)
+    await send_request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint], session=session)
 
 
 def _cronitor_url(endpoint: str, report: DkronReport) -> str:

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
-from contextlib import closing, suppress
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import aclosing, closing
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -24,25 +24,34 @@ from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.features.alerts.messages.mail import Mailer
 from dkronpy.features.alerts.messages.output_mail import OutputMailer
+from dkronpy.features.reports.output import ReportedOutput, cache_short_outputs
 from dkronpy.features.reports.processors.running import ProcessorRunner
-from dkronpy.features.reports.receivers import ReportSender, end_report_receivers, send_report, start_report_receivers
+from dkronpy.features.reports.receivers import ReportClient, end_report_receivers, start_report_receivers
 from dkronpy.features.reports.report import DkronReport
+from dkronpy.features.reports.sender import ReportSender
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.history.contract import History, HistoryError, StoredOutput
+from dkronpy.storage.history.contract import History
 
 log = logging.getLogger(__name__)
 
-REPORTED_OUTPUT_BYTES: Final = 256_000
-"""A report contains this much of the end of the output, as in Dkron."""
-OUTPUT_WAIT_SECONDS: Final = 60.0
-"""Seconds to wait for more of an output that its node is still sending."""
 START_REPORT_WAIT_SECONDS: Final = 5.0
 """An end report waits this long for the execution's start report, because receivers expect that order."""
-HISTORY_RETRY_SECONDS: Final = 1.0
+CANCELLATIONS_PER_YIELD: Final = 200
 
-_Work = Callable[[], Coroutine[None, None, None]]
+
+@dataclass(frozen=True, slots=True)
+class _StartReport:
+    execution: Execution
+    job: Job
+
+
+@dataclass(frozen=True, slots=True)
+class _EndReport:
+    execution: Execution
+    job: Job
+    run: Run
+    receivers: Sequence[str]
 
 
 @dataclass(eq=False, repr=False)
@@ -57,24 +66,32 @@ class ReportTask(TermTask):
     _wake: Callable[[], None]
     _count: Callable[[str, str], None]
     """Counts a report in the metrics, given its receiver and `delivered` or `given_up`."""
+    _on_overflow: Callable[[str], None]
+    """Gets the receiver whose report was dropped because too many are waiting."""
     _output_mailer: OutputMailer | None = None
 
     def __post_init__(self) -> None:
         self._processors = ProcessorRunner(self._history, self._settings, self._sender, self._needs_output)
-        self._mailer = Mailer()
+        self._client = ReportClient()
         self._senders: dict[str, ReportSender] = {}
-        self._queue: asyncio.Queue[tuple[ExecutionKey | None, _Work]] = asyncio.Queue()
-        """The reports to send. A start report comes with the key of its execution."""
-        self._starts: dict[ExecutionKey, asyncio.Task[None]] = {}
-        """Reports of starts that are being sent."""
+        self._queue: asyncio.Queue[_StartReport | list[_EndReport]] = asyncio.Queue()
+        """The reports to send. End reports come in the batches in which the history has stored their executions."""
+        self._group = asyncio.TaskGroup()
+        self._tasks: dict[asyncio.Task[None], None] = {}
+        """The group's tasks, oldest first. Cancelling in another order makes a semaphore search all of its waiters."""
+        self._starts: dict[tuple[ExecutionKey, str], asyncio.Task[None]] = {}
+        """The start reports that are being sent, by execution and receiver."""
         self._in_progress: dict[ExecutionKey, Execution] = {}
         """Ended executions whose reports are being sent."""
 
     @classmethod
-    def for_term(cls, term: TermContext, output_mailer: OutputMailer | None = None) -> ReportTask:
+    def for_term(
+        cls, term: TermContext, on_overflow: Callable[[str], None], output_mailer: OutputMailer | None = None
+    ) -> ReportTask:
         parts = term.resources
+        feed = parts.catalog.feed
         count = parts.metrics.count_report
-        return cls(term.scheduler, parts.history, parts.catalog.feed, parts.settings, term.wake, count, output_mailer)
+        return cls(term.scheduler, parts.history, feed, parts.settings, term.wake, count, on_overflow, output_mailer)
 
     # ---- from the leader
 
@@ -82,22 +99,25 @@ class ReportTask(TermTask):
         await self._processors.long_outputs.keep(chunks)
 
     def on_execution_start(self, message: ExecutionStarted) -> None:
-        settings = self._settings()
-        if not any(start_report_receivers(settings)) or message.key[0] == DRILL_JOB_NAME:
+        if not any(start_report_receivers(self._settings())) or message.key[0] == DRILL_JOB_NAME:
             return
         execution = self._scheduler.runs.execution(message.key)
         job = None if execution is None else self._scheduler.job_of(execution)
         if execution is not None and job is not None:
             running = msgspec.structs.replace(execution, state=ExecutionState.RUNNING, started=message.at)
-            self._queue.put_nowait((message.key, partial(self._report_start, running, job, settings)))
+            self._queue.put_nowait(_StartReport(running, job))
 
     def on_results_stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
         """Report on ended executions that the history has stored. Return the executions that need no report."""
         settings = self._settings()
-        return [execution for execution in executions if not self._queue_end_report(execution, settings)]
+        batch = list[_EndReport]()
+        done = [execution for execution in executions if not self._add_end_report(batch, execution, settings)]
+        if batch:
+            self._queue.put_nowait(batch)
+        return done
 
-    def _queue_end_report(self, execution: Execution, settings: Settings) -> bool:
-        """Begin to report on an execution. Return false if there is nothing to report, or if that has been done."""
+    def _add_end_report(self, batch: list[_EndReport], execution: Execution, settings: Settings) -> bool:
+        """Add an execution's report to the batch. Return false if it needs no report, or if that has been sent."""
         run = self._scheduler.runs.get((execution.job, execution.group))
         job = self._scheduler.job_of(execution)
         if run is None or job is None or not execution.state.may_have_run or execution.key in run.reports_sent:
@@ -114,7 +134,7 @@ class ReportTask(TermTask):
         self._in_progress[execution.key] = execution
         # The history may store an execution again. That only needs a new report if the result has changed.
         if old is None or old.without_details != execution.without_details:
-            self._queue.put_nowait((None, partial(self._report_end, execution, job, run, receivers)))
+            batch.append(_EndReport(execution, job, run, receivers))
         return True
 
     def _needs_output(self, key: ExecutionKey) -> bool:
@@ -128,25 +148,53 @@ class ReportTask(TermTask):
     async def run(self) -> None:
         """Send reports until cancelled."""
         with closing(self._processors.long_outputs):
-            async with asyncio.TaskGroup() as group:
-                while True:
-                    start, work = await self._queue.get()
-                    task = group.create_task(work())
-                    if start is not None:
-                        self._starts[start] = task
-                        task.add_done_callback(lambda _, key=start: self._starts.pop(key, None))
+            async with aclosing(self._client), self._group:
+                try:
+                    while True:
+                        reports = await self._queue.get()
+                        if isinstance(reports, _StartReport):
+                            self._report_start(reports)
+                        else:
+                            self._spawn(self._report_ends(reports))
+                finally:
+                    await self._cancel_reports()
 
-    async def _report_start(self, execution: Execution, job: Job, settings: Settings) -> None:
+    def _spawn(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        task = self._group.create_task(work)
+        self._tasks[task] = None
+        task.add_done_callback(self._tasks.pop)
+        return task
+
+    async def _cancel_reports(self) -> None:
+        """Cancel the reports gradually. Thousands at once would stall the server until it loses the lead."""
+        for sender in self._senders.values():
+            sender.stop()
+        for number, task in enumerate(list(self._tasks), 1):
+            task.cancel()
+            if number % CANCELLATIONS_PER_YIELD == 0:
+                await asyncio.sleep(0)
+
+    def _report_start(self, start: _StartReport) -> None:
         async def load() -> DkronReport:
-            return DkronReport(execution, node=settings.node_name)
+            return DkronReport(start.execution, node=self._settings().node_name)
 
-        await self._send(start_report_receivers(settings), execution, job, load)
+        for receiver in start_report_receivers(self._settings()):
+            key = start.execution.key, receiver
+            task = self._starts[key] = self._spawn(self._send(receiver, start.execution, start.job, load))
+            task.add_done_callback(lambda _, key=key: self._starts.pop(key, None))
 
-    async def _report_end(self, execution: Execution, job: Job, run: Run, receivers: Sequence[str]) -> None:
+    async def _report_ends(self, reports: Sequence[_EndReport]) -> None:
+        outputs = [ReportedOutput(report.execution, self._history) for report in reports]
+        await cache_short_outputs(self._history, outputs)
+        for report, output in zip(reports, outputs, strict=True):
+            self._spawn(self._report_end(report, output))
+
+    async def _report_end(self, report: _EndReport, output: ReportedOutput) -> None:
+        execution = report.execution
         try:
-            await self._process(execution, job, run, receivers)
+            await self._process(report, output)
         except Exception:  # the leader must go on
-            log.exception("a report failed", extra={"job": job.name, "execution": execution.id})
+            log.exception("a report failed", extra={"job": execution.job, "execution": execution.id})
         newest = self._in_progress.get(execution.key, execution)
         if newest.without_details == execution.without_details:  # the same result, perhaps with details that came later
             self._in_progress.pop(execution.key, None)
@@ -155,65 +203,52 @@ class ReportTask(TermTask):
         self._scheduler.inbox.archived.append(execution)
         self._wake()
 
-    async def _process(self, execution: Execution, job: Job, run: Run, receivers: Sequence[str]) -> None:
+    async def _process(self, report: _EndReport, output: ReportedOutput) -> None:
         """Mail the output before the processors may replace it, run them, and then report to all receivers."""
-        await self._await_output(execution)
-        if (job.processors or job.notify.output) and not await self._is_output_replaced(execution):
-            if self._output_mailer is not None and not run.was_retried(execution):
-                await self._mail_output(self._output_mailer, execution, job)
-            await self._processors.run(job, execution)
+        execution = report.execution
+        job = report.job
+        await output.wait_until_complete(self._feed)
+        if (job.processors or job.notify.output) and not await output.is_replaced():
+            if self._output_mailer is not None and not report.run.was_retried(execution):
+                await self._mail_output(self._output_mailer, job, output)
+            note = await self._processors.run(job, execution, output.cached)
+            if note and output.cached:
+                output.cached = note
 
-        async def load_report() -> DkronReport:
-            output = (await self._read_tail(execution, REPORTED_OUTPUT_BYTES)).data
-            group = [other for other in run.executions.values() if other.state.is_final]
-            return DkronReport(execution, output.decode("utf-8", "replace"), group, self._settings().node_name)
+        async def load() -> DkronReport:
+            text = (await output.read()).data.decode("utf-8", "replace")
+            group = [other for other in report.run.executions.values() if other.state.is_final]
+            return DkronReport(execution, text, group, self._settings().node_name)
 
-        if (start := self._starts.get(execution.key)) is not None:
-            await asyncio.wait([start], timeout=START_REPORT_WAIT_SECONDS)
-            start.cancel()
-        await self._send(receivers, execution, job, load_report)
+        async def send_after_start(receiver: str) -> None:
+            if (start := self._starts.get((execution.key, receiver))) is not None:
+                await asyncio.wait([start], timeout=START_REPORT_WAIT_SECONDS)
+                if start.cancel():
+                    self._sender(receiver).give_up(execution, "the run ended before its start could be reported")
+            await self._send(receiver, execution, job, load)
 
-    async def _mail_output(self, mailer: OutputMailer, execution: Execution, job: Job) -> None:
+        await asyncio.gather(*map(send_after_start, report.receivers))
+
+    async def _mail_output(self, mailer: OutputMailer, job: Job, output: ReportedOutput) -> None:
+        execution = output.execution
+
         async def send(receiver: RecipientKey) -> None:
-            await mailer.send(receiver, execution, await self._read_tail(execution, REPORTED_OUTPUT_BYTES))
+            await mailer.send(receiver, execution, await output.read())
 
         deliver = self._sender("output").deliver
         await asyncio.gather(*(deliver(execution, partial(send, one)) for one in mailer.receivers(job, execution)))
 
     async def _send(
-        self, receivers: Iterable[str], execution: Execution, job: Job, load: Callable[[], Awaitable[DkronReport]]
+        self, receiver: str, execution: Execution, job: Job, load: Callable[[], Awaitable[DkronReport]]
     ) -> None:
-        async def send(receiver: str) -> None:
-            # Loading only now keeps the output of waiting reports out of memory.
-            await send_report(receiver, await load(), job, self._settings(), self._mailer)
+        async def send() -> None:
+            # Loading only now keeps the long outputs of waiting reports out of memory.
+            await self._client.send(receiver, await load(), job, self._settings())
 
-        await asyncio.gather(*(self._sender(name).deliver(execution, partial(send, name)) for name in receivers))
+        await self._sender(receiver).deliver(execution, send)
 
     def _sender(self, receiver: str) -> ReportSender:
         if receiver not in self._senders:
-            self._senders[receiver] = ReportSender(receiver, partial(self._count, receiver))
+            count = partial(self._count, receiver)
+            self._senders[receiver] = ReportSender(receiver, count, partial(self._on_overflow, receiver))
         return self._senders[receiver]
-
-    # ---- output
-
-    async def _await_output(self, execution: Execution) -> None:
-        """Wait until the history has the whole output, or until no more of it arrives: the node may be gone."""
-        if not execution.output_size:
-            return
-        with suppress(TimeoutError), self._feed.follow(execution.key) as grown:
-            while execution.output_size > (await self._read_tail(execution, 1)).size:
-                async with asyncio.timeout(OUTPUT_WAIT_SECONDS):
-                    await grown.wait()
-                grown.clear()
-
-    async def _is_output_replaced(self, execution: Execution) -> bool:
-        """Return whether an earlier leader has already run the processors, and replaced the output with their note."""
-        return (await self._read_tail(execution, 1)).start >= execution.output_size > 0
-
-    async def _read_tail(self, execution: Execution, size: int) -> StoredOutput:
-        """Return the end of the output, once the history can be read."""
-        while True:
-            try:
-                return await self._history.read_output(*execution.key, offset=-size, limit=size)
-            except HistoryError:
-                await asyncio.sleep(HISTORY_RETRY_SECONDS)

@@ -6,14 +6,16 @@ import logging
 import os
 import ssl
 from functools import cache
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from dkronpy.util.files.text import FileVersion, file_version
-from dkronpy.util.threads import StallSafeReader
+from dkronpy.util.threads import DaemonThreadPool, StallSafeReader
 
 OptionalPath = str | os.PathLike[str] | None
 
 log = logging.getLogger(__name__)
+
+_LOADER: Final = DaemonThreadPool("the system's certificate authorities")
 
 
 class UnusableTlsFileError(OSError):
@@ -48,6 +50,12 @@ def https_context() -> ssl.SSLContext:
     context = default_context()
     context.set_alpn_protocols(["http/1.1"])
     return context
+
+
+async def preload_https_context() -> None:
+    """Make the first call of `https_context` in a thread. On a busy leader, its stall could cause an election."""
+    if not https_context.cache_info().currsize:
+        await _LOADER.run_shared(https_context)
 
 
 def client_context(peer: str, files: TlsFiles, pem: str = "") -> ssl.SSLContext:

@@ -24,6 +24,8 @@ class Received:
     path: str
     headers: Mapping[str, str]
     body: bytes
+    peer: object = None
+    """The client's address and port, which identify the connection."""
 
     @property
     def text(self) -> str:
@@ -48,8 +50,9 @@ class Receiver:
     reply: Callable[[Received], web.Response] | None = None
 
     async def handle(self, request: web.Request) -> web.Response:
+        peer = request.get_extra_info("peername")
         body = await request.read()
-        received = Received(request.method, request.path_qs, request.headers.copy(), body)
+        received = Received(request.method, request.path_qs, request.headers.copy(), body, peer)
         self.requests.append(received)
         while self.hanging:  # noqa: ASYNC110 - a test ends it from another thread
             await asyncio.sleep(0.01)

@@ -6,6 +6,7 @@ import asyncio
 import os
 import re
 from collections.abc import AsyncIterable, Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from typing import Any, Final, TypeVar
 from urllib.parse import urlsplit
 
@@ -16,7 +17,7 @@ from dkronpy import __version__
 from dkronpy.util.net.proxies import PROXY_ERRORS, explain_proxy_error, proxy_middleware
 from dkronpy.util.net.requests import MAX_HEADER_BYTES, verbatim_url
 from dkronpy.util.plain_text import to_single_line
-from dkronpy.util.tls.outgoing import https_context
+from dkronpy.util.tls.outgoing import https_context, preload_https_context
 
 # ---- Errors.
 
@@ -48,6 +49,8 @@ def quote_response(content: str, secrets: Iterable[str], limit: int = 200) -> st
 
 CONNECT_TIMEOUT_SECONDS: Final = 10.0
 READ_TIMEOUT_SECONDS: Final = 30.0
+_KEEPALIVE_SECONDS: Final = 1.0
+"""This is shorter than the idle timeouts of web servers, so that none closes a connection while a request is sent."""
 _JSON_HEADERS: Final = {"Content-Type": "application/json"}
 _RESPONSE_PREVIEW_BYTES: Final = 2000
 _MAX_RESPONSE_BYTES: Final = 1 << 20
@@ -65,6 +68,20 @@ class ReceiverStatusError(DeliveryError):
         self.retry_after = retry_after
 
 
+async def create_session() -> aiohttp.ClientSession:
+    """Return a session for `send_request`, which reuses connections. The caller must close it."""
+    await preload_https_context()
+    return aiohttp.ClientSession(
+        headers={"User-Agent": f"dkron/{__version__}"},
+        skip_auto_headers=["Content-Type"],
+        timeout=aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=READ_TIMEOUT_SECONDS),
+        cookie_jar=aiohttp.DummyCookieJar(),
+        middlewares=(proxy_middleware,),
+        max_field_size=MAX_HEADER_BYTES,
+        connector=aiohttp.TCPConnector(ssl=https_context(), limit=0, keepalive_timeout=_KEEPALIVE_SECONDS),
+    )
+
+
 async def send_request(
     method: str,
     url: str,
@@ -75,26 +92,17 @@ async def send_request(
     login: tuple[str, str] | None = None,
     secrets: Sequence[str] = (),
     read: bool = False,
+    session: aiohttp.ClientSession | None = None,
 ) -> bytes:
     """Send a request and return the response body: up to 1 MiB with `read`, otherwise only its beginning.
 
     Raises DeliveryError unless the status is 2xx. Errors name the `receiver`, and never contain `secrets`."""
     if login:
         headers = {**headers, "Authorization": aiohttp.encode_basic_auth(*login, encoding="utf-8")}
-    timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=READ_TIMEOUT_SECONDS)
-    session = aiohttp.ClientSession(
-        headers={"User-Agent": f"dkron/{__version__}"},
-        skip_auto_headers=["Content-Type"],
-        timeout=timeout,
-        cookie_jar=aiohttp.DummyCookieJar(),
-        middlewares=(proxy_middleware,),
-        max_field_size=MAX_HEADER_BYTES,
-        connector=aiohttp.TCPConnector(ssl=https_context()),
-    )
     try:
         async with (
-            session,
-            session.request(method, verbatim_url(url), data=body, headers=headers, allow_redirects=False) as response,
+            await create_session() if session is None else nullcontext(session) as client,
+            client.request(method, verbatim_url(url), data=body, headers=headers, allow_redirects=False) as response,
         ):
             content = await response.content.read(_RESPONSE_PREVIEW_BYTES)
             while read and (more := await response.content.read(_MAX_RESPONSE_BYTES - len(content))):

@@ -141,6 +141,8 @@ class ProcessorInput:
     history: History
     settings: Settings
     long_outputs: LongOutputBuffer
+    short_output: bytes | None
+    """The whole output, if it has already been read."""
 
     @property
     def log_fields(self) -> Mapping[str, str]:
@@ -148,6 +150,10 @@ class ProcessorInput:
 
     async def output(self) -> AsyncGenerator[bytes]:
         """Yield the output from its beginning. Where bytes are missing, a line says how many. Raises HistoryError."""
+        if self.short_output is not None:
+            if self.short_output:
+                yield self.short_output
+            return
         position = 0
         size = 1
         while position < size:

@@ -28,7 +28,7 @@ from dkronpy.features.reports.processors.log import write_to_log
 from dkronpy.features.reports.processors.result import LongOutputBuffer, ProcessorInput
 from dkronpy.features.reports.processors.slack import send_to_slack
 from dkronpy.features.reports.processors.syslog import send_to_syslog
-from dkronpy.features.reports.receivers import ReportSender
+from dkronpy.features.reports.sender import ReportSender
 from dkronpy.plugins import Failed
 from dkronpy.plugins.contract import Task
 from dkronpy.plugins.process import work
@@ -88,17 +88,21 @@ class ProcessorRunner:
         self._warned: dict[tuple[str, str], TimeNs] = {}
         """The job version (`since`) for which invalid options were last logged, by job and processor."""
 
-    async def run(self, job: Job, execution: Execution) -> None:
-        """Run all processors of an execution. If any of them fails permanently, the history keeps the output."""
-        result = ProcessorInput(job, execution, self._history, self._settings(), self.long_outputs)
+    async def run(self, job: Job, execution: Execution, short_output: bytes | None) -> bytes:
+        """Run all processors of an execution, and return the note that has replaced its output in the history, if any.
+        If a processor fails permanently, the history keeps the output."""
+        result = ProcessorInput(job, execution, self._history, self._settings(), self.long_outputs, short_output)
         notes = await asyncio.gather(*(self._run(name, result) for name in job.processors))
         self.long_outputs.forget(execution.key)
-        if any(notes) and None not in notes:
-            text = "\n".join(filter(None, notes)).encode()
-            try:
-                await self._history.replace_output(*execution.key, text, size=execution.output_size)
-            except HistoryError as error:
-                log.warning("the history keeps the output: %s", error, extra=result.log_fields)
+        if not any(notes) or None in notes or not execution.output_size:
+            return b""
+        text = "\n".join(filter(None, notes)).encode()
+        try:
+            await self._history.replace_output(*execution.key, text, size=execution.output_size)
+        except HistoryError as error:
+            log.warning("the history keeps the output: %s", error, extra=result.log_fields)
+            return b""
+        return text
 
     async def _run(self, name: str, result: ProcessorInput) -> str | None:
         """Run one processor. Return the text that replaces the output, "" if it may stay, or None after a failure."""

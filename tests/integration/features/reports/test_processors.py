@@ -17,11 +17,12 @@ import pytest
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
-from dkronpy.features.reports import receivers
+from dkronpy.features.reports import sender
+from dkronpy.features.reports.output import ReportedOutput, cache_short_outputs
 from dkronpy.features.reports.processors import fluent, syslog
 from dkronpy.features.reports.processors.result import LongOutputBuffer
 from dkronpy.features.reports.processors.running import ProcessorRunner
-from dkronpy.features.reports.receivers import ReportSender
+from dkronpy.features.reports.sender import ReportSender
 from dkronpy.storage.history.contract import HistoryError, StoredOutput
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from tests.integration.features.reports.test_reporter import JOB, Bench, ended, running
@@ -38,14 +39,15 @@ NOON = 1_797_768_000 * SECOND
 class Server:
     """The part of a leader that runs processors."""
 
-    def __init__(self, history: SqliteHistory, settings: dict[str, Any]) -> None:
+    def __init__(self, history: SqliteHistory, settings: dict[str, Any], reads_ahead: bool = True) -> None:
+        self._reads_ahead = reads_ahead
         self.history = history
         self.counted: list[tuple[str, str]] = []
         given = Settings(node_name="s1", **settings)
         self._processors = ProcessorRunner(history, lambda: given, self._sender, lambda key: key[0] == "backup")
 
     def _sender(self, name: str) -> ReportSender:
-        return ReportSender(name, lambda outcome: self.counted.append((name, outcome)))
+        return ReportSender(name, lambda outcome: self.counted.append((name, outcome)), lambda: None)
 
     async def run(
         self, processors: dict[str, dict[str, str]], output: bytes = b"one\ntwo\n", *, first: int = 0, **fields: Any
@@ -73,7 +75,11 @@ class Server:
             await self._processors.long_outputs.keep([piece])
             await self.history.write([], [piece])
         await self.history.write([execution], [])
-        await self._processors.run(Job(name=execution.job, timezone="UTC", processors=processors), execution)
+        reported = ReportedOutput(execution, self.history)
+        if self._reads_ahead:
+            await cache_short_outputs(self.history, [reported])
+        job = Job(name=execution.job, timezone="UTC", processors=processors)
+        await self._processors.run(job, execution, reported.cached)
         return execution, await self.history.read_output(*execution.key)
 
 
@@ -85,12 +91,12 @@ async def history(tmp_path: Path) -> AsyncGenerator[SqliteHistory]:
     await history.close()
 
 
-@pytest.fixture
-def start(history: SqliteHistory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Server]:
+@pytest.fixture(params=["cached", "uncached"])
+def start(request, history: SqliteHistory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Server]:
     """Start a server with these settings. Failed deliveries are repeated at once."""
-    monkeypatch.setattr(receivers, "RETRY_DELAYS_SECONDS", (0.0,))
+    monkeypatch.setattr(sender, "RETRY_DELAYS_SECONDS", (0.0,))
     monkeypatch.setenv("HOME", str(tmp_path))
-    return lambda **settings: Server(history, {"data_dir": tmp_path, **settings})
+    return lambda **settings: Server(history, {"data_dir": tmp_path, **settings}, request.param == "cached")
 
 
 def entries(home: Path, processor: str, text: str) -> None:

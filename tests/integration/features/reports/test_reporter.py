@@ -20,7 +20,8 @@ from dkronpy.core.model.runs.execution import RECALLED_ERROR, Execution, Executi
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.features.reports import receivers
+from dkronpy.features.reports import sender
+from dkronpy.features.reports.overflow import OverflowMonitor
 from dkronpy.features.reports.reporter import ReportTask
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from tests.support.outside.mail_server import mail_server
@@ -50,6 +51,8 @@ class Bench:
         self.feed = OutputFeed()
         self.settings = Settings(node_name="s1", **settings)
         self.counts = Counter()
+        self.now = GROUP
+        self.monitor = OverflowMonitor(lambda: self.now)
         self.reporter = ReportTask(
             self.scheduler,
             self.history,
@@ -57,6 +60,7 @@ class Bench:
             lambda: self.settings,
             lambda: None,
             lambda *outcome: self.counts.update([outcome]),
+            self.monitor.record_drop,
         )
 
     @property
@@ -92,7 +96,7 @@ def web():
 @pytest.fixture
 def quick(monkeypatch):
     """Short waits between attempts."""
-    monkeypatch.setattr(receivers, "RETRY_DELAYS_SECONDS", (0.01, 0.02))
+    monkeypatch.setattr(sender, "RETRY_DELAYS_SECONDS", (0.01, 0.02))
 
 
 def hook(web, payload="{{.JobName}} {{.Success}} {{.Output}}"):
@@ -194,7 +198,7 @@ async def test_a_failing_receiver_gets_a_few_attempts(web, quick, caplog):
 
 
 async def test_a_hanging_receiver_delays_no_other(web, monkeypatch):
-    monkeypatch.setattr(receivers, "MAX_WAITING_REPORTS", 15)
+    monkeypatch.setattr(sender, "MAX_WAITING_REPORTS", 15)
     executions = [ended(node=f"n{number}") for number in range(20)]
     with receiver() as slow:
         slow.hanging = True
@@ -206,7 +210,7 @@ async def test_a_hanging_receiver_delays_no_other(web, monkeypatch):
             await eventually(lambda: len(web.requests) == 20)
             await eventually(lambda: len(bench.reported) == 5)
             assert bench.counts["webhook", "given_up"] == 5
-            assert len(slow.requests) <= receivers.MAX_CONCURRENT_DELIVERIES
+            assert len(slow.requests) <= sender.MAX_CONCURRENT_DELIVERIES
             slow.hanging = False
             await eventually(lambda: len(bench.reported) == 20)
         assert bench.counts["webhook", "delivered"] == 15

@@ -1,0 +1,55 @@
+"""Three servers run a burst of jobs, and report each run to `webhook-endpoint`.
+
+    python bench/reports_bench.py [--jobs 30000] [--seconds 300]
+
+One more job fires each second, to show whether scheduling goes on.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from bench.cluster import limit_time, prepared, wait_until_healthy
+from bench.million_bench import phase
+from bench.outage_bench import ON_ONE_SERVER, add_simultaneous_jobs, wait_for_messages
+from bench.usage import bare_call_seconds
+from tests.support.callbacks import Call, callback_job, receiving
+from tests.support.outside.receiver import receiver
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--jobs", type=int, default=30_000)
+    parser.add_argument("--seconds", type=int, default=300, help="how long to wait for the reports")
+    options = parser.parse_args()
+    limit_time(options.seconds + 600)
+    print(f"a bare call: {min(bare_call_seconds()) * 1e6:.0f} µs")
+    ticks: list[Call] = []
+    calls: list[Call] = []
+    with receiving(ticks.append) as tick_url, receiving(calls.append) as job_url, receiver() as webhook:
+        flags = [f"--webhook-endpoint={webhook.url}", "--webhook-payload={{.JobName}}", "--profile=lan"]
+        with prepared("own", options=flags) as (cluster, outside):
+            cluster.start()
+            wait_until_healthy(cluster, outside)
+            server = cluster.wait_for_leader()
+            server.call("POST", "/v1/jobs", callback_job("tick", "@every 1s", tick_url) | ON_ONE_SERVER)
+            names = [f"customer-{number}" for number in range(options.jobs)]
+            add_simultaneous_jobs(server, job_url, names, lambda _: {"catchup": {"window": "1h"}})
+            epoch = server.call("GET", "/v1/overview")["epoch"]
+
+            def reported_jobs() -> list[str]:
+                return [request.text for request in webhook.requests if request.text != "tick"]
+
+            with phase("from the fire to the last report", ticks):
+                wait_for_messages(reported_jobs, options.jobs, options.seconds)
+            print(f"{len(calls):,} runs, of which the last was {time.time() - calls[-1].at:.1f} s ago")
+            print(f"{cluster.wait_for_leader().call('GET', '/v1/overview')['epoch'] - epoch} changes of leader")
+
+
+if __name__ == "__main__":
+    main()
