@@ -7,6 +7,7 @@ import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from itertools import islice
 
 import msgspec
 
@@ -23,6 +24,8 @@ log = logging.getLogger(__name__)
 
 MAX_BATCH_ITEMS = 500
 MAX_BATCH_BYTES = 2_000_000
+MAX_LATE_REPORTS_PER_BATCH = 100
+"""These batches are smaller, because each late report needs a read."""
 PAUSE_PER_RESULT_SECONDS = 0.005
 MAX_PAUSE_SECONDS = 0.2
 """After a batch with several results, more are likely to follow. The writer lets them gather, because each batch costs
@@ -47,6 +50,15 @@ class StoredBatch:
     """The output of executions, up to an offset in bytes."""
 
 
+@dataclass(frozen=True, slots=True)
+class _PendingInventory:
+    node: str
+    inventory: Inventory
+    at: TimeNs
+    queue_position: int
+    """The queue has to be written up to here first, because it may hold executions that were lost on this node."""
+
+
 @dataclass(eq=False, repr=False)
 class HistoryWriter:
     """The leader's write queue for the history. `_before_output` is awaited before output is written, which may
@@ -63,10 +75,11 @@ class HistoryWriter:
     def __post_init__(self) -> None:
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
         """Results and output, and whether the node reported the result."""
+        self._written_items = 0
         self._batch_limit = MAX_BATCH_ITEMS
         """The current batch size. It is halved after a failure, in case the batch was too large for the history."""
         self._late_reports: deque[ExecutionEnded] = deque()
-        self._inventories: deque[tuple[str, Inventory, int]] = deque()
+        self._inventories: deque[_PendingInventory] = deque()
         self._wake = asyncio.Event()
         self._failure: HistoryError | None = None
         """Why the history can't be written at the moment."""
@@ -105,7 +118,7 @@ class HistoryWriter:
     def add_inventory(self, node: str, inventory: Inventory, now: TimeNs) -> None:
         """Compare a reconnected node's list of executions with those that were declared lost until `now`, and record
         the ones that never started as missed. Kill those that a user tried to kill while the node was away."""
-        self._inventories.append((node, inventory, now))
+        self._inventories.append(_PendingInventory(node, inventory, now, self._written_items + len(self._queue)))
         self._wake.set()
 
     async def run(self) -> None:
@@ -122,12 +135,9 @@ class HistoryWriter:
                     if self._queue:
                         await self._write_batch()
                     if self._late_reports:
-                        await self._history.catch_up()
-                    while self._late_reports:
-                        await self._write_late_report(self._late_reports[0])
-                        self._late_reports.popleft()
-                    if self._inventories and not self._queue:  # Lost executions may still be in the queue.
-                        await self._correct_losses(*self._inventories[0])
+                        await self._write_late_reports()
+                    if self._inventories and (first := self._inventories[0]).queue_position <= self._written_items:
+                        await self._correct_losses(first.node, first.inventory, first.at)
                         self._inventories.popleft()
                 except HistoryError as error:
                     if self._failure is None:
@@ -169,6 +179,7 @@ class HistoryWriter:
         # Items only leave the queue now, so that a failed write is repeated.
         for _ in range(taken):
             self._queue.popleft()
+        self._written_items += taken
         output = [((c.job, c.group, c.attempt, c.node), c.offset + len(c.data)) for c in chunks]
         self._on_stored(StoredBatch(executions, reported, output))
         for key, _ in output:
@@ -195,18 +206,37 @@ class HistoryWriter:
             if executions:
                 await self._history.write([_without_long_fields(executions[0])], ())
 
-    async def _write_late_report(self, report: ExecutionEnded) -> None:
-        execution = await self._history.get(*report.key)
-        if execution is not None and (execution.state is ExecutionState.LOST or execution == execution.without_details):
-            execution = with_result(execution, report)
-            await self._write([execution], [])
-        tail = _tail(report)
-        if execution is not None and tail is not None:
-            await self._write([], [tail])
-        # Without a record, the job has been deleted, and its output isn't needed.
-        output = report.size if execution is None or tail is not None else 0
-        self._on_stored(StoredBatch((), [report.key], [(report.key, output)]))
-        self._feed.notify(report.key)
+    async def _write_late_reports(self) -> None:
+        """Write one batch of late reports. A node that returns may bring thousands, and new results wait meanwhile."""
+        await self._history.catch_up()
+        reports: dict[ExecutionKey, ExecutionEnded] = {}
+        size = taken = 0
+        for report in islice(self._late_reports, min(self._batch_limit, MAX_LATE_REPORTS_PER_BATCH)):
+            reports[report.key] = report
+            taken += 1
+            size += len(report.tail)
+            if size > MAX_BATCH_BYTES:
+                break
+        records = await asyncio.gather(*(self._history.get(*key) for key in reports))
+        executions: list[Execution] = []
+        chunks: list[OutputChunk] = []
+        output: list[tuple[ExecutionKey, int]] = []
+        for report, record in zip(reports.values(), records, strict=True):
+            if record is None:  # The job has been deleted, so its output isn't needed.
+                output.append((report.key, report.size))
+                continue
+            if record.state is ExecutionState.LOST or record == record.without_details:
+                executions.append(with_result(record, report))
+            if (tail := _tail(report)) is not None:
+                chunks.append(tail)
+            output.append((report.key, 0 if tail is None else report.size))
+        if executions or chunks:
+            await self._write(executions, chunks)
+        for _ in range(taken):
+            self._late_reports.popleft()
+        self._on_stored(StoredBatch((), list(reports), output))
+        for key in reports:
+            self._feed.notify(key)
 
     async def _correct_losses(self, node: str, inventory: Inventory, at: TimeNs) -> None:
         await self._history.catch_up()

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
 
 from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
-from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.options.checks import CheckStatus
-from dkronpy.core.planner.results import mark_lost
+from dkronpy.core.planner.results import OUT_OF_CONTACT_ERROR, mark_lost
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError, HistoryFullError
 from dkronpy.storage.history.store.history import StoreHistory
@@ -21,6 +21,7 @@ from dkronpy.storage.store.contract import MAX_COMMIT_BYTES
 from tests.support.mentions import Mentions
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
+from tests.support.waiting import eventually
 
 
 async def test_a_late_result_replaces_a_loss_that_is_already_in_the_history() -> None:
@@ -145,3 +146,58 @@ async def test_a_history_that_fails_large_writes_gets_smaller_ones() -> None:
     results = [Execution(f"job{n}", 5, 1, "n1", ExecutionState.SUCCESS) for n in range(200)]
     await written(history, results)
     assert await history.count(ExecutionQuery()) == 200
+
+
+async def batches_under_load(history: History, add_work, count: int) -> list[StoredBatch]:
+    """Return a writer's first batches. A new result arrives with each of them, so its queue is never empty."""
+    batches = []
+
+    def add_result() -> None:
+        writer.add_result(Execution("steady", len(batches), 1, "n2", ExecutionState.SUCCESS), None)
+
+    def stored(batch: StoredBatch) -> None:
+        batches.append(batch)
+        add_result()
+        if len(batches) == count:
+            running.cancel()
+
+    writer = HistoryWriter(history, OutputFeed(), stored, lambda _: asyncio.sleep(0), lambda _: None)
+    add_result()
+    add_work(writer)
+    running = asyncio.create_task(writer.run())
+    await eventually(running.done)
+    assert running.cancelled()
+    return batches[:count]
+
+
+async def test_late_results_are_written_in_batches_that_take_turns_with_new_results() -> None:
+    history = MemoryHistory()
+    await history.open()
+    lost = [Execution(f"job{n}", 5, 1, "n1", ExecutionState.LOST, finished=90) for n in range(250)]
+    await history.write(lost[1:], [])  # The first job has been deleted.
+
+    def report(writer: HistoryWriter) -> None:
+        for one in [*lost, lost[-1]]:
+            writer.add_late_report(ExecutionEnded(one.key, ExecutionState.SUCCESS, 6, 50, 0, size=2, tail=b"ok"))
+
+    batches = await batches_under_load(history, report, 6)
+    assert [len(batch.reported) for batch in batches] == [0, 100, 0, 100, 0, 50]
+    assert [output for batch in batches for output in batch.output] == [(one.key, 2) for one in lost]
+    assert not (await history.read_output(*lost[0].key)).data
+    for one in lost[1:]:
+        assert (await history.get(*one.key)).success
+        assert (await history.read_output(*one.key)).data == b"ok"
+
+
+async def test_losses_are_corrected_although_results_keep_arriving(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dkronpy.cluster.leader.history_writer.MAX_BATCH_ITEMS", 1)
+    history = MemoryHistory()
+    await history.open()
+    lost = Execution("job", 5, 1, "n1", ExecutionState.LOST, finished=90, error=OUT_OF_CONTACT_ERROR, spool="s")
+
+    def reconnect(writer: HistoryWriter) -> None:
+        writer.add_result(lost, None)
+        writer.add_inventory("n1", Mock(Inventory, spool="s", executions=()), 100)
+
+    await batches_under_load(history, reconnect, 4)
+    assert (await history.get(*lost.key)).state is ExecutionState.MISSED
