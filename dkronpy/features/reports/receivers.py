@@ -21,6 +21,7 @@ from dkronpy.features.alerts.messages.http import DeliveryError, create_session,
 from dkronpy.features.alerts.messages.markup import escape_for_slack, without_mentions
 from dkronpy.features.reports.report import DkronReport
 from dkronpy.util.plain_text import sanitize_text
+from dkronpy.util.tls.outgoing import preload_https_context
 
 # ---- Writes the mail about an execution, with Dkron's subject and text.
 
@@ -105,7 +106,6 @@ class ReportClient:
     def __init__(self) -> None:
         self._mailer = mail.Mailer()
         self._session: aiohttp.ClientSession | None = None
-        self._session_lock = asyncio.Lock()
 
     async def aclose(self) -> None:
         if self._session is not None:
@@ -122,8 +122,8 @@ class ReportClient:
             server = mail.choose_mail_server(None, settings)
             await self._mailer.send(mail_id(report), message, server, receivers, settings)
             return
-        async with self._session_lock:
-            self._session = self._session or await create_session()
+        await preload_https_context()
+        self._session = self._session or create_session()
         call = _call_cronitor if receiver == CRONITOR_RECEIVER else _call_webhook
         try:
             async with asyncio.timeout(ATTEMPT_TIMEOUT_SECONDS):

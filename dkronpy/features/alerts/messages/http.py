@@ -68,9 +68,8 @@ class ReceiverStatusError(DeliveryError):
         self.retry_after = retry_after
 
 
-async def create_session() -> aiohttp.ClientSession:
+def create_session() -> aiohttp.ClientSession:
     """Return a session for `send_request`, which reuses connections. The caller must close it."""
-    await preload_https_context()
     return aiohttp.ClientSession(
         headers={"User-Agent": f"dkron/{__version__}"},
         skip_auto_headers=["Content-Type"],
@@ -99,9 +98,10 @@ async def send_request(
     Raises DeliveryError unless the status is 2xx. Errors name the `receiver`, and never contain `secrets`."""
     if login:
         headers = {**headers, "Authorization": aiohttp.encode_basic_auth(*login, encoding="utf-8")}
+    await preload_https_context()
     try:
         async with (
-            await create_session() if session is None else nullcontext(session) as client,
+            create_session() if session is None else nullcontext(session) as client,
             client.request(method, verbatim_url(url), data=body, headers=headers, allow_redirects=False) as response,
         ):
             content = await response.content.read(_RESPONSE_PREVIEW_BYTES)
