@@ -63,7 +63,7 @@ class AlertsFeature(Feature):
         fetch_faults = partial(fault_rpc.fetch_faults, host.dialer, name, host.rpc_keys)
         poller = HealthPoller(name, host.nodes, host.all_faults, fetch_faults)
         self._watchdog = Watchdog(host, poller, self.alarms, self.messenger.try_send)
-        host.metrics.registry.register(AlertGauges(host.is_leader, mirror, host.nodes, host.local_now))
+        host.metrics.registry.register(AlertGauges(host.is_leader, mirror, active, host.nodes, host.local_now))
 
         self.api_hooks = [AlertHooks(mirror, channel_index, active)]
         self.term_tasks = [partial(AlertTask, self._send_news)]

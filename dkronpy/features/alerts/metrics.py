@@ -23,7 +23,7 @@ from dkronpy.features.alerts.state.patterns import is_flap, update_flapping
 from dkronpy.features.alerts.state.silences import find_active_silence
 from dkronpy.features.alerts.state.timing import meets_threshold
 from dkronpy.features.alerts.store.alarms import open_alarms
-from dkronpy.features.alerts.store.caches import ActiveSilences
+from dkronpy.features.alerts.store.caches import ActiveSilences, SilenceCache
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
@@ -40,6 +40,7 @@ class AlertGauges(Collector):
 
     _is_leader: Callable[[], bool]
     _mirror: Mirror
+    _silences: SilenceCache
     _nodes: Callable[[], Sequence[Member]]
     _now: Callable[[], TimeNs]
 
@@ -51,10 +52,12 @@ class AlertGauges(Collector):
         yield labelled_gauge("dkron_alarm_seconds", "How long the cluster has had this fault.", "alarm", alarms)
         outages = len(self._mirror.outages)
         yield GaugeMetricFamily("dkron_jobs_in_outage", "Jobs that have failed and not worked since.", value=outages)
-        yield from job_health_gauges(self._mirror, self._nodes(), now)
+        yield from job_health_gauges(self._mirror, self._silences.get(), self._nodes(), now)
 
 
-def job_health_gauges(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> Iterator[GaugeMetricFamily]:
+def job_health_gauges(
+    mirror: Mirror, active: ActiveSilences, nodes: Sequence[Member], now: TimeNs
+) -> Iterator[GaugeMetricFamily]:
     """Yield the gauges of broken, flapping and silenced jobs, and of silenced nodes. Healthy jobs have no series."""
     broken = GaugeMetricFamily(
         "dkron_job_broken_seconds",
@@ -67,7 +70,6 @@ def job_health_gauges(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> I
     silenced = GaugeMetricFamily(
         "dkron_job_silenced", "1 if the job is silenced, or its failure is acknowledged.", labels=("job_name", "taken")
     )
-    active = ActiveSilences(mirror.table(SILENCES), now)
     for job, state, silence in _select_jobs(mirror, active):
         name = job.name
         level = job.notify.level.value

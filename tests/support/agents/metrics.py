@@ -31,6 +31,7 @@ from dkronpy.features.alerts.kinds import ALARMS, SILENCES
 from dkronpy.features.alerts.metrics import AlertGauges
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.store.caches import SilenceCache
 from dkronpy.features.dsari.feature import JobDirectoryGauges
 from dkronpy.features.dsari.model import SourceReport
 from dkronpy.storage.catalog.keys import Keys, encode
@@ -87,7 +88,10 @@ def leading(**options: Any) -> Metrics:
     metrics.registry.register(
         ClusterGauges(lambda: metrics.leader_view is not None, mirror, lambda: nodes, lambda: {"n2": -3.5}, lambda: T0)
     )
-    metrics.registry.register(AlertGauges(lambda: metrics.leader_view is not None, mirror, lambda: nodes, lambda: T0))
+    active = SilenceCache(mirror, lambda: T0)
+    metrics.registry.register(
+        AlertGauges(lambda: metrics.leader_view is not None, mirror, active, lambda: nodes, lambda: T0)
+    )
     metrics.fires.labels("run", "").inc()
     metrics.checks.add(
         Execution("job-2", T0, 1, "n1", ExecutionState.SUCCESS, finished=T0, check=CheckStatus.OK), b"OK | a=1s"

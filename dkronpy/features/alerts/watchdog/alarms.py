@@ -19,6 +19,7 @@ from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.store.alarms import AlarmWriter, open_alarms
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 
@@ -52,6 +53,8 @@ class AlarmReconciler:
         """The monotonic time at which this server first noticed each current fault."""
         self._clear_since: dict[str, float] = {}
         """The monotonic time since which each open alarm's fault, or the server that raised the alarm, is gone."""
+        self._logged: set[str] = set()
+        """The new alarms that have been logged, but are not stored yet."""
         self.write_error: str | None = None
         """The reason why the last pass could not write an alarm, or None."""
 
@@ -63,11 +66,13 @@ class AlarmReconciler:
         live_nodes = self.live_nodes()
         alarms = open_alarms(self.mirror)
         writes: dict[str, _Write] = {}
+        new_faults: dict[str, Fault] = {}
         for name, fault in faults.items():
             lasted = clock - self._first_seen[name]
             if lasted < fault.alarm_after_seconds or self.is_responsible(_kind_of(name)) is False:
                 continue
             if (alarm := alarms.get(name)) is None:
+                new_faults[name] = fault
                 writes[name] = partial(self._raise, name, fault, now - int(lasted * SECOND))
             elif alarm.by != self.server_name and alarm.by not in live_nodes:
                 writes[name] = partial(self.alarms.amend, name, by=self.server_name)
@@ -81,7 +86,15 @@ class AlarmReconciler:
             if clock - clear_since[name] >= wait:
                 writes[name] = partial(self._end, name, alarm)
         self._clear_since = clear_since
+        await self._log_new_alarms(new_faults)
         self.write_error = await _write_some(writes)
+
+    async def _log_new_alarms(self, faults: Mapping[str, Fault]) -> None:
+        """Log each new alarm once, even if it can't be stored."""
+        async for name, fault in cooperatively(faults.items()):
+            if name not in self._logged:
+                log.error("alarm %s: %s", name, self._find_check(_kind_of(name)).alarm_text(fault))
+        self._logged = set(faults)
 
     def _resolve_delay(self, name: str, alarm: Alarm, live_nodes: Collection[str]) -> float:
         """Return after how many seconds without its fault an alarm ends, or 0 if another server must end it."""
@@ -116,7 +129,6 @@ class AlarmReconciler:
 
     async def _raise(self, name: str, fault: Fault, since: TimeNs) -> None:
         text = self._find_check(_kind_of(name)).alarm_text(fault)
-        log.error("alarm %s: %s", name, text)
         await self.alarms.raise_alarm(name, Alarm(text, since, self.server_name, fault.node, title=fault.title))
 
     async def _end(self, name: str, alarm: Alarm) -> None:

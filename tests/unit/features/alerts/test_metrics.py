@@ -16,6 +16,7 @@ from dkronpy.core.values.units import HOUR, MINUTE
 from dkronpy.features.alerts import metrics
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.store.caches import ActiveSilences
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.store.contract import StoreEvent
@@ -50,7 +51,8 @@ class Cluster:
     def gauge(self, name: str) -> dict[str, float]:
         """Return the values of a gauge by its labels."""
         nodes = [Member(node, "", 1, {}) for node in ("n1", "n2")]
-        (gauge,) = (one for one in metrics.job_health_gauges(self.mirror, nodes, NOW) if one.name == f"dkron_{name}")
+        gauges = metrics.job_health_gauges(self.mirror, ActiveSilences(self.mirror.table(SILENCES), NOW), nodes, NOW)
+        (gauge,) = (one for one in gauges if one.name == f"dkron_{name}")
         return {" ".join(sample.labels.values()): sample.value for sample in gauge.samples}
 
 

@@ -207,3 +207,10 @@ async def test_many_failing_channels_do_not_hold_up_another_alarm(world: World, 
     assert len({alarm.since for alarm in world.alarms.values()}) == 1
     await world.pass_time(RESOLVE_DELAY_SECONDS + 10, lambda _: {})
     assert all(alarm.ended for alarm in world.alarms.values())
+
+
+async def test_alarms_that_cannot_be_stored_are_each_logged_once(world: World, caplog) -> None:
+    world.stores["s1"].fault = lambda guards, operations: StoreFault.FULL
+    faults = {name: Fault("It fails.", "Repair it.") for name in ("history", "store")}
+    await world.pass_time(20, lambda name: faults if name == "s1" else {})
+    assert [message.partition(":")[0] for message in caplog.messages] == ["alarm history", "alarm store"]
