@@ -21,7 +21,6 @@ from dkronpy.features.alerts.messages.http import DeliveryError, create_session,
 from dkronpy.features.alerts.messages.markup import escape_for_slack, without_mentions
 from dkronpy.features.reports.report import DkronReport
 from dkronpy.util.plain_text import sanitize_text
-from dkronpy.util.tls.outgoing import preload_https_context
 
 # ---- Writes the mail about an execution, with Dkron's subject and text.
 
@@ -122,7 +121,6 @@ class ReportClient:
             server = mail.choose_mail_server(None, settings)
             await self._mailer.send(mail_id(report), message, server, receivers, settings)
             return
-        await preload_https_context()
         self._session = self._session or create_session()
         call = _call_cronitor if receiver == CRONITOR_RECEIVER else _call_webhook
         try:

@@ -32,6 +32,7 @@ from dkronpy.features.reports.report import DkronReport
 from dkronpy.features.reports.sender import ReportSender
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import History
+from dkronpy.util.tls.outgoing import preload_https_context
 
 log = logging.getLogger(__name__)
 
@@ -152,6 +153,7 @@ class ReportTask(TermTask):
                 try:
                     while True:
                         reports = await self._queue.get()
+                        await preload_https_context()  # Attempts that waited for it would all continue at once.
                         if isinstance(reports, _StartReport):
                             self._report_start(reports)
                         else:

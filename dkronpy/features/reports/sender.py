@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
@@ -22,6 +23,8 @@ MAX_WAITING_REPORTS: Final = 10_000
 """Further reports are dropped, because each one takes about 5 kB and keeps its run in the store."""
 RESERVE_FOR_FAILURES: Final = 2_000
 """This many more reports may wait if their executions have failed, so that successes can't crowd them out."""
+TURN_SECONDS: Final = 0.015
+"""How long attempts may begin in one iteration of the event loop. A leader that stalls loses the lead."""
 RETRY_DELAYS_SECONDS: Final = (1.0, 5.0, 30.0)
 ERROR_LOG_INTERVAL_SECONDS: Final = 60.0
 
@@ -41,6 +44,7 @@ class ReportSender:
         self._backlog_slots = asyncio.Semaphore(BACKLOG_DELIVERIES) if is_high_volume else self._slots
         self._waiting = 0
         self._is_stopped = False
+        self._turn_ends_at: float | None = None
         self._unlogged = 0
         self._last_logged_at = float("-inf")
 
@@ -61,8 +65,7 @@ class ReportSender:
             for wait in (0.0, *RETRY_DELAYS_SECONDS):
                 await asyncio.sleep(wait)
                 async with slots:
-                    if self._is_stopped:
-                        await asyncio.Future[None]()
+                    await self._wait_for_turn()
                     try:
                         result = await send()
                     except PermanentDeliveryError as error:
@@ -81,6 +84,19 @@ class ReportSender:
             return None
         finally:
             self._waiting -= 1
+
+    async def _wait_for_turn(self) -> None:
+        """Wait until an attempt may begin. After `stop`, wait forever."""
+        while self._turn_ends_at is not None and time.monotonic() > self._turn_ends_at:  # noqa: ASYNC110 -- a yield
+            await asyncio.sleep(0)
+        if self._is_stopped:
+            await asyncio.Future[None]()
+        if self._turn_ends_at is None:
+            self._turn_ends_at = time.monotonic() + TURN_SECONDS
+            asyncio.get_running_loop().call_soon(self._end_turn)
+
+    def _end_turn(self) -> None:
+        self._turn_ends_at = None
 
     def give_up(self, execution: Execution, reason: str) -> None:
         """Count a report that was given up, and log it unless another report was logged recently."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import ssl
+from contextlib import suppress
 from functools import cache
 from typing import Any, Final, NamedTuple
 
@@ -55,7 +56,8 @@ def https_context() -> ssl.SSLContext:
 async def preload_https_context() -> None:
     """Make the first call of `https_context` in a thread. On a busy leader, its stall could cause an election."""
     if not https_context.cache_info().currsize:
-        await _LOADER.run_shared(https_context)
+        with suppress(OSError):  # The next call of `https_context` tries again, and its caller reports the error.
+            await _LOADER.run_shared(https_context)
 
 
 def client_context(peer: str, files: TlsFiles, pem: str = "") -> ssl.SSLContext:

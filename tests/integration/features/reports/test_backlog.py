@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
 
 from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.reports import reporter, sender
 from dkronpy.features.reports.output import SHORT_OUTPUT_BYTES
 from dkronpy.features.reports.overflow import FAULT_DURATION_NS
@@ -120,3 +121,35 @@ async def test_a_start_report_that_the_end_overtakes_is_counted(web, monkeypatch
             await eventually(lambda: bench.reported)
     assert bench.counts == {("webhook", "given_up"): 1, ("webhook", "delivered"): 1}
     assert "the run ended before its start could be reported" in caplog.text
+
+
+async def test_attempts_that_take_processor_time_let_other_tasks_run(monkeypatch):
+    send = AsyncMock()
+    monkeypatch.setattr(sender, "time", Mock(monotonic=lambda: send.call_count * 0.4 * sender.TURN_SECONDS))
+    webhook = sender.ReportSender("webhook", Mock(), Mock())
+    deliveries = asyncio.gather(*(webhook.deliver(one, send) for one in many(200)))
+    while not deliveries.done():
+        before = send.call_count
+        await asyncio.sleep(0)
+        assert send.call_count - before <= 3
+    assert send.call_count == 200
+
+
+async def test_retries_do_not_use_the_slots_for_a_backlog(monkeypatch):
+    monkeypatch.setattr(sender, "RETRY_DELAYS_SECONDS", (0,))
+    monkeypatch.setattr(sender, "BACKLOG_REPORTS", 0)
+    attempts, in_flight, counts = Counter(), set(), []
+
+    async def send(node):
+        attempts[node] += 1
+        if attempts[node] == 1:
+            raise DeliveryError("it answered 503")
+        in_flight.add(node)
+        await asyncio.sleep(0)
+        counts.append(len(in_flight))
+        in_flight.remove(node)
+
+    webhook = sender.ReportSender("webhook", Mock(), Mock())
+    await asyncio.gather(*(webhook.deliver(one, lambda one=one: send(one.node)) for one in many(50)))
+    assert len(counts) == 50
+    assert max(counts) <= sender.MAX_CONCURRENT_DELIVERIES

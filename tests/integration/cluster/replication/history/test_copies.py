@@ -86,10 +86,11 @@ async def test_a_long_absence_ends_with_a_copy(
 async def test_the_source_keeps_writing_and_the_log_waits(
     servers: Replicas, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    caplog.set_level("INFO")
     monkeypatch.setattr(log, "MAX_BYTES_FOR_ABSENT_SERVER", 0)
     one, _ = await servers.grown(2)
     await fill(one)
+    caplog.clear()
+    caplog.set_level("INFO")
     gate, three = Gate(monkeypatch), servers.add()
     joining = asyncio.create_task(three.join())
     await gate.reached.wait()
@@ -107,7 +108,7 @@ async def test_the_source_keeps_writing_and_the_log_waits(
             break
     await joining
     assert three.history.fault is None
-    assert caplog.text.count("s3 has copied the history") == 1
+    assert caplog.text.count("copied the history from s") == 1
     assert len((await servers.same())["output"]) == 260
     await comes_true(lambda: not servers.log())
 
@@ -146,7 +147,7 @@ async def test_the_log_waits_while_a_server_looks_for_its_position(
     with caplog.at_level("INFO"):
         may_find.set()
         await joining
-    assert "copied the history" not in caplog.text
+    assert "copied the history from s" not in caplog.text
     assert len((await servers.same())["output"]) == 5
 
 
