@@ -11,8 +11,6 @@ from typing import NamedTuple
 from tests.support.loop_thread import loop_thread
 from tests.support.processes import HOST
 
-_ANSWER = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
-
 
 class Call(NamedTuple):
     """A request without a body, and the time in seconds at which it arrived."""
@@ -31,9 +29,10 @@ class Call(NamedTuple):
 
 
 class Answering(asyncio.Protocol):
-    """Answers each request of a connection with two bytes."""
+    """Answers each request of a connection with `body`."""
 
-    def __init__(self, on_call: Callable[[Call], None]) -> None:
+    def __init__(self, on_call: Callable[[Call], None], body: bytes = b"ok") -> None:
+        self._response = b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
         self._on_call = on_call
         self._rest = b""
 
@@ -44,15 +43,15 @@ class Answering(asyncio.Protocol):
         *heads, self._rest = (self._rest + data).split(b"\r\n\r\n")
         for head in heads:
             self._on_call(Call(head, time.time()))
-            self._transport.write(_ANSWER)
+            self._transport.write(self._response)
 
 
 @contextmanager
-def receiving(on_call: Callable[[Call], None]) -> Generator[str]:
+def receiving(on_call: Callable[[Call], None], body: bytes = b"ok") -> Generator[str]:
     """Receive calls in a thread until the block ends. Yield the receiver's URL."""
 
     async def listen() -> asyncio.Server:
-        return await asyncio.get_running_loop().create_server(lambda: Answering(on_call), HOST, 0, backlog=8192)
+        return await asyncio.get_running_loop().create_server(lambda: Answering(on_call, body), HOST, 0, backlog=8192)
 
     with loop_thread() as thread:
         yield f"http://{HOST}:{thread.run(listen()).sockets[0].getsockname()[1]}"

@@ -43,6 +43,8 @@ RAFT_TRANSFER_INTERVAL_SECONDS = 1.0
 STALL_SECONDS_PER_JOB = 0.000_002
 """Each job adds this much to the time for which a leader with a fresh lease may be silent. Resizing large tables
 blocks the leader, and a successor would be no faster."""
+STALL_SECONDS_PER_RUN = 0.000_03
+"""Each run in the store adds this much, because the garbage collector has to scan it."""
 
 
 class RunnableTerm(Protocol):
@@ -199,7 +201,7 @@ class Leadership:
         few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
         leader = self._renewing_leader(now)
         is_handing_over = raft.handed_over_by == leader and self._policy.election_permits_claim(raft.term)
-        stall = STALL_SECONDS_PER_JOB * len(self._mirror.jobs)
+        stall = STALL_SECONDS_PER_JOB * len(self._mirror.jobs) + STALL_SECONDS_PER_RUN * len(self._mirror.run_records)
         return leader if leader is not None and raft.is_responsive(leader, stall) and not is_handing_over else None
 
     async def _vote(self, group: asyncio.TaskGroup) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
@@ -71,6 +71,10 @@ class HistoryWriter:
     _send_kills: Callable[[Sequence[KillExecution]], None]
     _prepare: Callable[[], Awaitable[None]] | None = None
     """Work on the history that has to succeed before anything is written."""
+    _is_being_renamed: Callable[[str], bool] = lambda _: False
+    """Returns whether a job's runs may still be stored under its former name."""
+    _is_late: Callable[[ExecutionKey], bool] = lambda _: False
+    """Returns whether an output has waited on its node until its run had left the store."""
 
     def __post_init__(self) -> None:
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
@@ -169,7 +173,8 @@ class HistoryWriter:
             if taken == self._batch_limit or size > MAX_BATCH_BYTES:
                 break
         await self._before_output(chunks)
-        await self._write(executions, chunks)
+        deleted = await self._find_deleted_runs({chunk.key for chunk in chunks}.difference(reported))
+        await self._write(executions, [chunk for chunk in chunks if chunk.key not in deleted] if deleted else chunks)
         self._batch_limit = min(self._batch_limit + 1, MAX_BATCH_ITEMS)
         for execution in executions:
             if execution.makes_up_for and execution.state.is_final:
@@ -189,6 +194,15 @@ class HistoryWriter:
         has_room = max(taken, len(self._queue)) < self._batch_limit / 2 and size < _MAX_BYTES_BEFORE_PAUSE
         if has_room and len(executions) > 1:
             await asyncio.sleep(min(len(executions) * PAUSE_PER_RESULT_SECONDS, MAX_PAUSE_SECONDS))
+
+    async def _find_deleted_runs(self, keys: Iterable[ExecutionKey]) -> set[ExecutionKey]:
+        """Return the executions that were deleted while their output waited. Retention would never find that output."""
+        late = [key for key in keys if self._is_late(key) and not self._is_being_renamed(key[0])]
+        if not late:
+            return set()
+        await self._history.catch_up()
+        records = await asyncio.gather(*(self._history.get(*key) for key in late))
+        return {key for key, record in zip(late, records, strict=True) if record is None}
 
     async def _write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         """Write executions and output. What the history rejects is left out, so that it can't block the queue."""
@@ -217,19 +231,20 @@ class HistoryWriter:
             size += len(report.tail)
             if size > MAX_BATCH_BYTES:
                 break
+        renamed = {key for key in reports if self._is_being_renamed(key[0])}  # A rename may end during the reads.
         records = await asyncio.gather(*(self._history.get(*key) for key in reports))
         executions: list[Execution] = []
         chunks: list[OutputChunk] = []
         output: list[tuple[ExecutionKey, int]] = []
         for report, record in zip(reports.values(), records, strict=True):
-            if record is None:  # The job has been deleted, so its output isn't needed.
+            if record is None and report.key not in renamed:  # The job has been deleted, so its output isn't needed.
                 output.append((report.key, report.size))
                 continue
-            if record.state is ExecutionState.LOST or record == record.without_details:
+            if record is not None and (record.state is ExecutionState.LOST or record == record.without_details):
                 executions.append(with_result(record, report))
             if (tail := _tail(report)) is not None:
                 chunks.append(tail)
-            output.append((report.key, 0 if tail is None else report.size))
+                output.append((report.key, report.size))
         if executions or chunks:
             await self._write(executions, chunks)
         for _ in range(taken):

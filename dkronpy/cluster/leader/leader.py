@@ -84,6 +84,8 @@ class Leader:
             self._before_output,
             lambda kills: self.sessions.send_kills(kills),
             renamer.prepare_history,
+            lambda job: any(rename.new == job for rename in resources.mirror.open_renames.values()),
+            lambda key: key[:2] not in scheduler.runs and self.sessions.is_output_delayed(key[3]),
         )
         self.sessions = NodeSessions(
             epoch.value,
@@ -102,7 +104,14 @@ class Leader:
         self._statistics = StatisticsWriter(history, quantiles, scheduler.jobs, scheduler.states, self._on_folded)
         self._deletions = DeletionQueue(resources, scheduler.inbox, self._statistics, self._wake.set)
         self._deletions.add(lambda: renamer.move_histories(self._statistics.write_lock))
-        term = TermContext(resources, epoch.value, scheduler, self.sessions.node_requests, self._wake.set)
+        term = TermContext(
+            resources,
+            epoch.value,
+            scheduler,
+            self.sessions.node_requests,
+            self._wake.set,
+            self.sessions.is_output_delayed,
+        )
         self._tasks = [make(term) for make in resources.tasks]
         self._executors = ExecutorSync(resources, self.sessions.executors_by_node)
         self._mirror_reloads = resources.mirror.reload_count
@@ -205,6 +214,7 @@ class Leader:
             sessions = self.sessions.current()
             for node, inventory in scheduler.inbox.inventories:
                 self._history.add_inventory(node, inventory, now)
+            scheduler.load.waiting_outputs = self.sessions.check_output_backlogs()
             scheduler.load.observe(self._history.backlog, thread_busy_time())
             step = plan(scheduler, now, self._committer.max_changes)
             if scheduler.load.held_by:  # Holding fires back is a decision too, which the alarm `behind` reports.

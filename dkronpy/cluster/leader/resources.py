@@ -38,6 +38,8 @@ class TermContext:
     node_requests: PendingNodeRequests
     wake: Callable[[], None]
     """Makes the leader plan, because there is a new input."""
+    is_output_delayed: Callable[[str], bool]
+    """Returns whether a node's output is waiting for a slow or unavailable history."""
 
 
 class TermTask:

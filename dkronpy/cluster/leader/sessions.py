@@ -16,6 +16,7 @@ from dkronpy.cluster.election.clocks import measure_clock_offset
 from dkronpy.cluster.leader.held_results import HeldResults
 from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
 from dkronpy.cluster.leader.migration_requests import PendingNodeRequests
+from dkronpy.cluster.leader.output_backlogs import OutputBacklogs
 from dkronpy.cluster.rpc.channel import ClockOffset, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes import messages
@@ -183,6 +184,7 @@ class NodeSessions:
         self._unconfirmed: dict[ExecutionKey, float] = {}
         """The event loop time at which each dispatch was sent that its node has not answered yet, oldest first."""
         self._clock = asyncio.get_running_loop().time
+        self._output_backlogs = OutputBacklogs(self._clock)
         self._warned_of_plaintext = False
         self._lease_requests: dict[str, int] = {}
         """The time of each node's newest request for a start lease, until the lease is granted."""
@@ -212,6 +214,7 @@ class NodeSessions:
     def _forget(self, node: str) -> None:
         if node in self._results:
             self._results.pop(node).release_all()
+        self._output_backlogs.forget(node)
         self.spools.pop(node, None)
         self.executors_by_node.pop(node, None)
         self._lease_requests.pop(node, None)
@@ -240,6 +243,16 @@ class NodeSessions:
             return 0.0
         return max(next(reversed(self._unconfirmed.values())) + MAX_START_PRIORITY_SECONDS - self._clock(), 0.0)
 
+    def check_output_backlogs(self) -> Mapping[str, int]:
+        """Return how many outputs wait on each node because the history is too slow, rather than unavailable."""
+        if self._history.unavailable_seconds:
+            self._output_backlogs.forget_all()
+        return self._output_backlogs.caused_by_load()
+
+    def is_output_delayed(self, node: str) -> bool:
+        """Return whether a node's output is waiting for a slow or unavailable history."""
+        return bool(self._history.unavailable_seconds or self._output_backlogs.waiting_on(node))
+
     # ---- from nodes
 
     def receive(self, session: NodeSession, message: ToLeader) -> None:
@@ -257,7 +270,8 @@ class NodeSessions:
                 self._unconfirmed.pop(key, None)
                 self._inbox.started[key] = message
                 self._on_started(message)
-            case messages.OutputPart(key, offset, data):
+            case messages.OutputPart(key, offset, data, waiting):
+                self._output_backlogs.record(session.node, waiting)
                 self._results[session.node].on_output_received(key)
                 self._history.add_output(key, offset, data)
                 return

@@ -6,11 +6,12 @@ history, this module acknowledges the execution to the runner, which then delete
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from dkronpy.cluster.node.execution_report import ExecutionReport, without_tail
+from dkronpy.cluster.node.output_queue import OutputQueue
 from dkronpy.cluster.node.runner_client import RunnerClient
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, ToLeader
@@ -19,6 +20,8 @@ OUTPUT_PART_BYTES = 256_000
 """An execution's next part is only sent once the previous one is stored, so a slow history slows the node down."""
 MAX_PARTS_IN_FLIGHT = 64
 """One part of every execution at once could overwhelm the channel and the leader."""
+MAX_OUTPUT_BYTES_IN_FLIGHT = 4_000_000
+"""This fills two writes to the history. More would only delay the results that queue behind it on the leader."""
 MAX_BACKLOG_BYTES_IN_FLIGHT = 64 << 20
 """The backlog consists of the results from before the session. More of them follow as the history stores them."""
 MAX_BACKLOG_OUTPUT_BYTES = 8 << 20
@@ -38,9 +41,9 @@ class ExecutionReporter:
         self.runner = runner
         self._has_session = has_session
         self.executions: dict[ExecutionKey, ExecutionReport] = {}
-        self._parts_in_flight: set[ExecutionKey] = set()
-        self._output_queue: OrderedDict[ExecutionKey, None] = OrderedDict()
-        """The executions that wait to send their next part, as an ordered set."""
+        self._parts_in_flight: dict[ExecutionKey, int] = {}
+        """The size of each part of an output that was sent, but is not stored yet."""
+        self._output_queue = OutputQueue()
         self._backlog: deque[ExecutionKey] = deque()
         self._backlog_in_flight: dict[ExecutionKey, int] = {}
         """The size of each result of the backlog that was sent, but is not stored yet."""
@@ -65,7 +68,7 @@ class ExecutionReporter:
     def resend_results(self) -> None:
         """Forget what was in flight in the previous session, and begin to send all results again."""
         self._parts_in_flight.clear()
-        self._output_queue.clear()
+        self._output_queue = OutputQueue()
         self._backlog_in_flight.clear()
         self._backlog_bytes_in_flight = 0
         self._backlog_output_budget = MAX_BACKLOG_OUTPUT_BYTES
@@ -75,8 +78,10 @@ class ExecutionReporter:
         self._send_backlog()
 
     def resend_output(self) -> None:
-        for key, execution in list(self.executions.items()):
-            self._send_output(key, execution)
+        for key, execution in self.executions.items():
+            if execution.can_send:
+                self._output_queue.add(key, execution.ended)
+        self._send_output()
 
     def _send_backlog(self) -> None:
         while self._backlog and self._backlog_bytes_in_flight < MAX_BACKLOG_BYTES_IN_FLIGHT:
@@ -112,15 +117,21 @@ class ExecutionReporter:
             self.send(execution.take_result())
         else:
             execution.size = max(execution.size, event.size)
-        self._send_output(event.key, execution)
+        if execution.can_send:
+            self._output_queue.add(event.key, execution.ended)
+            self._send_output()
 
-    def _send_output(self, key: ExecutionKey, execution: ExecutionReport) -> None:
-        """Send the next part of the output, if the previous one is stored."""
-        if not execution.can_send or not self._has_session():
-            return
-        if len(self._parts_in_flight) >= MAX_PARTS_IN_FLIGHT:
-            self._output_queue[key] = None
-            return
+    def _send_output(self) -> None:
+        """Send the next parts of the queued executions, while the leader has room for them."""
+        parts = self._parts_in_flight
+        while self._output_queue and self._has_session():
+            if len(parts) >= MAX_PARTS_IN_FLIGHT or sum(parts.values()) >= MAX_OUTPUT_BYTES_IN_FLIGHT:
+                return
+            key = self._output_queue.pop()
+            if (execution := self.executions.get(key)) is not None and execution.can_send:
+                self._send_part(key, execution)
+
+    def _send_part(self, key: ExecutionKey, execution: ExecutionReport) -> None:
         ended = execution.ended
         if ended is not None and ended.tail and not ended.tail_start:  # A short output may have no file.
             start, data = execution.sent, ended.tail[execution.sent :]
@@ -128,26 +139,26 @@ class ExecutionReporter:
             start, data = self.runner().read(key, execution.sent, OUTPUT_PART_BYTES)
         if data:
             execution.sent = start + len(data)
-            self._parts_in_flight.add(key)
-            self.send(messages.OutputPart(key, start, data))
+            self._parts_in_flight[key] = len(data)
+            self.send(messages.OutputPart(key, start, data, self._output_queue.ended_count))
         elif ended is not None:
             # The runner couldn't keep the rest, for example on a full disk. The result says so.
             execution.sent = execution.stored = execution.size
             self._acknowledge(key, execution)
 
     def on_output_stored(self, key: ExecutionKey, offset: int) -> None:
-        self._parts_in_flight.discard(key)
-        if (execution := self.executions.get(key)) is not None:
+        execution = self.executions.get(key)
+        # Leaders before 0.4.0 answer a repeated result with the offset 0, although a part may still be in flight.
+        if execution is None or offset >= execution.sent:
+            self._parts_in_flight.pop(key, None)
+        if execution is not None:
             execution.stored = max(execution.stored, offset)
             execution.sent = max(execution.sent, execution.stored)
             if execution.can_send:
-                self._output_queue[key] = None
+                self._output_queue.add(key, execution.ended)
             else:
                 self._acknowledge(key, execution)
-        while self._output_queue and len(self._parts_in_flight) < MAX_PARTS_IN_FLIGHT:
-            next_key, _ = self._output_queue.popitem(last=False)
-            if (execution := self.executions.get(next_key)) is not None:
-                self._send_output(next_key, execution)
+        self._send_output()
 
     def on_results_stored(self, keys: Sequence[ExecutionKey]) -> None:
         for key in keys:

@@ -134,7 +134,7 @@ class SchedulerState(JobDefinitions):
         self.last_step_at = now
         self.last_step_was_full = False
         self.loading = self._load(snapshot, prepared or PreparedTimeline(), now)
-        """Each iteration loads a few jobs, so that the caller can let other tasks run in between."""
+        """Each iteration loads a run or a few jobs, so that the caller can let other tasks run in between."""
         if not load_incrementally:
             deque(self.loading, maxlen=0)
 
@@ -142,6 +142,7 @@ class SchedulerState(JobDefinitions):
         by_run: dict[tuple[str, int], list[Execution]] = {}
         for execution in snapshot.executions:
             by_run.setdefault((execution.job, execution.group), []).append(execution)
+            yield
         for key, executions in by_run.items():
             run = Run(executions, snapshot.dependents.get(key, ()))
             run.reports_sent = snapshot.reports_sent.intersection(run.executions)
@@ -149,7 +150,7 @@ class SchedulerState(JobDefinitions):
             if run.dependents:
                 self.ended_runs.append(key)
             self.unarchived.extend(execution for execution in executions if execution.state.is_final)
-        yield
+            yield
         self.jobs.update(snapshot.jobs)
         for name, edits in snapshot.edits.items():
             self.jobs.pop(name, None)

@@ -25,7 +25,7 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputC
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.features.alerts.messages.output_mail import OutputMailer
-from dkronpy.features.reports.output import ReportedOutput, cache_short_outputs
+from dkronpy.features.reports.output import OutputWaiter, ReportedOutput
 from dkronpy.features.reports.processors.running import ProcessorRunner
 from dkronpy.features.reports.receivers import ReportClient, end_report_receivers, start_report_receivers
 from dkronpy.features.reports.report import DkronReport
@@ -69,14 +69,15 @@ class ReportTask(TermTask):
     """Counts a report in the metrics, given its receiver and `delivered` or `given_up`."""
     _on_overflow: Callable[[str], None]
     """Gets the receiver whose report was dropped because too many are waiting."""
+    _is_output_delayed: Callable[[str], bool]
     _output_mailer: OutputMailer | None = None
 
     def __post_init__(self) -> None:
         self._processors = ProcessorRunner(self._history, self._settings, self._sender, self._needs_output)
         self._client = ReportClient()
         self._senders: dict[str, ReportSender] = {}
-        self._queue: asyncio.Queue[_StartReport | list[_EndReport]] = asyncio.Queue()
-        """The reports to send. End reports come in the batches in which the history has stored their executions."""
+        self._outputs = OutputWaiter(self._history, self._feed, self._is_output_delayed)
+        self._queue: asyncio.Queue[_StartReport | tuple[_EndReport, ReportedOutput]] = asyncio.Queue()
         self._group = asyncio.TaskGroup()
         self._tasks: dict[asyncio.Task[None], None] = {}
         """The group's tasks, oldest first. Cancelling in another order makes a semaphore search all of its waiters."""
@@ -90,9 +91,17 @@ class ReportTask(TermTask):
         cls, term: TermContext, on_overflow: Callable[[str], None], output_mailer: OutputMailer | None = None
     ) -> ReportTask:
         parts = term.resources
-        feed = parts.catalog.feed
-        count = parts.metrics.count_report
-        return cls(term.scheduler, parts.history, feed, parts.settings, term.wake, count, on_overflow, output_mailer)
+        return cls(
+            term.scheduler,
+            parts.history,
+            parts.catalog.feed,
+            parts.settings,
+            term.wake,
+            parts.metrics.count_report,
+            on_overflow,
+            term.is_output_delayed,
+            output_mailer,
+        )
 
     # ---- from the leader
 
@@ -111,14 +120,10 @@ class ReportTask(TermTask):
     def on_results_stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
         """Report on ended executions that the history has stored. Return the executions that need no report."""
         settings = self._settings()
-        batch = list[_EndReport]()
-        done = [execution for execution in executions if not self._add_end_report(batch, execution, settings)]
-        if batch:
-            self._queue.put_nowait(batch)
-        return done
+        return [execution for execution in executions if not self._add_end_report(execution, settings)]
 
-    def _add_end_report(self, batch: list[_EndReport], execution: Execution, settings: Settings) -> bool:
-        """Add an execution's report to the batch. Return false if it needs no report, or if that has been sent."""
+    def _add_end_report(self, execution: Execution, settings: Settings) -> bool:
+        """Queue a report once its output is stored. Return false if none is needed, or if it has been sent."""
         run = self._scheduler.runs.get((execution.job, execution.group))
         job = self._scheduler.job_of(execution)
         if run is None or job is None or not execution.state.may_have_run or execution.key in run.reports_sent:
@@ -135,7 +140,8 @@ class ReportTask(TermTask):
         self._in_progress[execution.key] = execution
         # The history may store an execution again. That only needs a new report if the result has changed.
         if old is None or old.without_details != execution.without_details:
-            batch.append(_EndReport(execution, job, run, receivers))
+            report = _EndReport(execution, job, run, receivers)
+            self._outputs.add(execution, lambda output: self._queue.put_nowait((report, output)))
         return True
 
     def _needs_output(self, key: ExecutionKey) -> bool:
@@ -150,14 +156,15 @@ class ReportTask(TermTask):
         """Send reports until cancelled."""
         with closing(self._processors.long_outputs):
             async with aclosing(self._client), self._group:
+                self._spawn(self._outputs.run())
                 try:
                     while True:
-                        reports = await self._queue.get()
+                        report = await self._queue.get()
                         await preload_https_context()  # Attempts that waited for it would all continue at once.
-                        if isinstance(reports, _StartReport):
-                            self._report_start(reports)
+                        if isinstance(report, _StartReport):
+                            self._report_start(report)
                         else:
-                            self._spawn(self._report_ends(reports))
+                            self._spawn(self._report_end(*report))
                 finally:
                     await self._cancel_reports()
 
@@ -185,12 +192,6 @@ class ReportTask(TermTask):
             task = self._starts[key] = self._spawn(self._send(receiver, start.execution, start.job, load))
             task.add_done_callback(lambda _, key=key: self._starts.pop(key, None))
 
-    async def _report_ends(self, reports: Sequence[_EndReport]) -> None:
-        outputs = [ReportedOutput(report.execution, self._history) for report in reports]
-        await cache_short_outputs(self._history, outputs)
-        for report, output in zip(reports, outputs, strict=True):
-            self._spawn(self._report_end(report, output))
-
     async def _report_end(self, report: _EndReport, output: ReportedOutput) -> None:
         execution = report.execution
         try:
@@ -209,8 +210,7 @@ class ReportTask(TermTask):
         """Mail the output before the processors may replace it, run them, and then report to all receivers."""
         execution = report.execution
         job = report.job
-        await output.wait_until_complete(self._feed)
-        if (job.processors or job.notify.output) and not await output.is_replaced():
+        if (job.processors or job.notify.output) and not output.is_replaced:
             if self._output_mailer is not None and not report.run.was_retried(execution):
                 await self._mail_output(self._output_mailer, job, output)
             note = await self._processors.run(job, execution, output.cached)

@@ -3,22 +3,34 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 
 
 class OutputFeed:
-    """The task that stores output calls `notify`, and tasks that read output use `follow`."""
+    """The task that stores output calls `notify`, and tasks that read output use `follow` or `follow_all`."""
 
     def __init__(self) -> None:
         self._followers: dict[ExecutionKey, set[asyncio.Event]] = {}
+        self._listeners: list[Callable[[ExecutionKey], None]] = []
 
     def notify(self, key: ExecutionKey) -> None:
         """Report that more output of the execution is stored, or that it has ended."""
         for event in self._followers.get(key, ()):
             event.set()
+        for listener in self._listeners:
+            listener(key)
+
+    @contextmanager
+    def follow_all(self, listener: Callable[[ExecutionKey], None]) -> Generator[None]:
+        """Call `listener` whenever any execution's output grows."""
+        self._listeners.append(listener)
+        try:
+            yield
+        finally:
+            self._listeners.remove(listener)
 
     @contextmanager
     def follow(self, key: ExecutionKey) -> Generator[asyncio.Event]:

@@ -626,6 +626,29 @@ def test_the_backlog_of_a_history_outage_delays_no_run() -> None:
         assert world.scheduler.load.busy.bottleneck is bottleneck
 
 
+@pytest.mark.parametrize("factor", [1, load.HEADROOM_FACTOR])
+def test_waiting_output_holds_back_only_the_nodes_that_have_it(factor: int) -> None:
+    world = SlowWorld(5, nodes=2)
+    world.take_lead()
+    add_crowd(world, 30)
+    world.put(Job("urgent", 0, schedule="* * * * * *", tags={"node": "n1"}, notify=URGENT))
+    world.put(Job("ordinary", 0, schedule="*/2 * * * * *", tags={"node": "n1"}))
+    world.put(Job("elsewhere", 0, schedule="* * * * * *", tags={"node": "n2"}))
+    world.advance(2 * SECOND)
+    world.scheduler.load.waiting_outputs = {"n1": factor * load.MAX_WAITING_OUTPUTS, "n2": 10}
+    since = world.now + TICK
+    world.advance(20 * SECOND)
+    assert len(world.delays("crowd", since)) < 100
+    assert bool(world.delays("ordinary", since)) is (factor == 1)
+    for name in ("urgent", "elsewhere"):
+        assert len(world.delays(name, since)) >= 19
+        assert max(world.delays(name, since)) <= SECOND
+    assert world.scheduler.load.bottleneck is Bottleneck.HISTORY
+    world.scheduler.load.waiting_outputs = {}
+    world.finish()
+    check_all(world)
+
+
 def mixed_jobs(world: World) -> list[Job]:
     rng = world.rng
     return [

@@ -243,6 +243,8 @@ class OutputPart(msgspec.Struct, frozen=True, tag="output", array_like=True):
     key: ExecutionKey
     offset: int
     data: bytes
+    waiting: int = 0
+    """How many other ended executions wait on this node to send output. Nodes before 0.4.0 don't report that."""
 
 
 # ---- Requests to inspect or change another scheduler on a node's host during a migration, sent as JSON in parts.

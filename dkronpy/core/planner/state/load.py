@@ -29,9 +29,12 @@ NODE_HEADROOM_DISPATCHES: Final = 2000
 """How many more dispatches a node gets before it is swamped."""
 MAX_PENDING_RESULTS: Final = 2000
 """How many results may wait for the leader, and how many for the history."""
+MAX_WAITING_OUTPUTS: Final = 10_000
+"""How many ended executions may wait on all nodes until the history has room for their output. The limit is high,
+because late output is better than a late run."""
 MAX_RUNS_IN_FLIGHT: Final = 20_000
 HEADROOM_FACTOR: Final = 5
-"""At this multiple of these two limits, the cluster is swamped."""
+"""At this multiple of these three limits, the cluster or a node is swamped."""
 STUCK_HEADROOM_FACTOR: Final = 2
 """Stuck destinations are swamped at this lower multiple of `MAX_RUNS_IN_FLIGHT`, which leaves room for other jobs."""
 EXEMPT_RUNS_FACTOR: Final = 3
@@ -120,6 +123,8 @@ class Load:
         self._jobs = jobs
         self.busy = Congestion()
         self.swamped = Congestion()
+        self.waiting_outputs: Mapping[str, int] = {}
+        """How many ended executions wait on each node to send their output. The leader sets this before each step."""
         self._reserves = defaultdict[tuple[bool, bool], list[tuple[str, int]]](list)
         """The runs that use each reserve, until they are in the history."""
         self._stuck_runs: dict[str, int] = {}
@@ -168,6 +173,8 @@ class Load:
         for reserve in self._reserves.values():
             reserve[:] = [run for run in reserve if run in self._runs]
         self._check_totals(now)
+        self.busy.nodes |= self._find_output_excess(1)
+        self.swamped.nodes |= self._find_output_excess(HEADROOM_FACTOR)
         for node, queue in list(self._queues.items()):
             # A node starts its dispatches in order, so a start that hangs is dropped once later ones have passed it.
             started = bisect_left(queue.keys, True, key=self._awaits_start)
@@ -204,6 +211,14 @@ class Load:
         if runs_in_flight >= factor * MAX_RUNS_IN_FLIGHT:
             return Bottleneck.NODES
         return None
+
+    def _find_output_excess(self, factor: int) -> set[str]:
+        """If too many outputs are waiting, return the nodes that have a substantial share of them."""
+        total = sum(self.waiting_outputs.values())
+        if total < factor * MAX_WAITING_OUTPUTS:
+            return set()
+        average = total / len(self.waiting_outputs)
+        return {node for node, count in self.waiting_outputs.items() if count >= average / 2}
 
     def _awaits_start(self, key: ExecutionKey) -> bool:
         execution = None if key in self._inbox.started else self._runs.execution(key)
@@ -270,6 +285,8 @@ class Load:
     def finish_step(self, *, has_due_fires: bool, held_by: Bottleneck | None = None) -> None:
         """Note whether the step leaves due fires undecided."""
         self.since = (self.since or self._now) if has_due_fires else 0
+        if held_by is Bottleneck.NODES and self.busy.bottleneck is None and self._find_output_excess(1):
+            held_by = Bottleneck.HISTORY  # More nodes would not help.
         self.held_by = held_by if has_due_fires else None
 
     def add_backlog_turn(self) -> None:

@@ -19,11 +19,14 @@ from dkronpy.features.alerts.messages.message import (
 )
 from dkronpy.util.plain_text import sanitize_text, to_single_line
 
+_BEFORE_AUDIENCE: Final = r"(?=(?:channel|here|all|everyone)(?![^\W_]))"
 _MENTION_PATTERN: Final = re.compile(
     r"<(?=!(?:channel|here|all|everyone|group|subteam)\b|@[\w!&])"
-    r"|(?:(?<![^\W_])@|&#0*64;|&#x0*40;|&commat;)(?=(?:channel|here|all|everyone)(?![^\W_]))",
+    rf"|@(?<![^\W_]@){_BEFORE_AUDIENCE}"
+    rf"|&(?:#0*64|#x0*40|commat);{_BEFORE_AUDIENCE}",
     re.IGNORECASE,
 )
+"""Each alternative begins with a literal character, which lets `re` skip quickly through a long output."""
 
 
 def without_mentions(text: str) -> str:

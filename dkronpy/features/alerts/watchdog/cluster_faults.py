@@ -47,7 +47,10 @@ _BOTTLENECK_ADVICE: Final = {
         "processors, or run the jobs less often."
     ),
     Bottleneck.STORE: "The leader's store is the limit. Give it a faster disk and a faster network.",
-    Bottleneck.HISTORY: "The run history is the limit. Give its database a faster disk or a larger machine.",
+    Bottleneck.HISTORY: (
+        "The run history is the limit. Give its database a faster disk or a larger machine, or shorten the jobs' "
+        "output."
+    ),
 }
 
 FaultsByAlarm = dict[str, Fault]

@@ -18,11 +18,12 @@ from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.features.reports import sender
-from dkronpy.features.reports.output import ReportedOutput, cache_short_outputs
+from dkronpy.features.reports.output import OutputWaiter
 from dkronpy.features.reports.processors import fluent, syslog
 from dkronpy.features.reports.processors.result import LongOutputBuffer
 from dkronpy.features.reports.processors.running import ProcessorRunner
 from dkronpy.features.reports.sender import ReportSender
+from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import HistoryError, StoredOutput
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from tests.integration.features.reports.test_reporter import JOB, Bench, ended, running
@@ -48,6 +49,13 @@ class Server:
 
     def _sender(self, name: str) -> ReportSender:
         return ReportSender(name, lambda outcome: self.counted.append((name, outcome)), lambda: None)
+
+    async def _read_ahead(self, execution: Execution) -> bytes | None:
+        ready = []
+        waiter = OutputWaiter(self.history, OutputFeed(), lambda node: False)
+        waiter.add(execution, ready.append)
+        await waiter._check_batch()
+        return ready[0].cached if ready else None
 
     async def run(
         self, processors: dict[str, dict[str, str]], output: bytes = b"one\ntwo\n", *, first: int = 0, **fields: Any
@@ -75,11 +83,9 @@ class Server:
             await self._processors.long_outputs.keep([piece])
             await self.history.write([], [piece])
         await self.history.write([execution], [])
-        reported = ReportedOutput(execution, self.history)
-        if self._reads_ahead:
-            await cache_short_outputs(self.history, [reported])
+        cached = await self._read_ahead(execution) if self._reads_ahead else None
         job = Job(name=execution.job, timezone="UTC", processors=processors)
-        await self._processors.run(job, execution, reported.cached)
+        await self._processors.run(job, execution, cached)
         return execution, await self.history.read_output(*execution.key)
 
 

@@ -61,6 +61,7 @@ class Bench:
             lambda: None,
             lambda *outcome: self.counts.update([outcome]),
             self.monitor.record_drop,
+            lambda node: False,
         )
 
     @property
@@ -222,6 +223,7 @@ async def test_an_unexpected_error_does_not_end_the_leader(web, monkeypatch, cap
 
     bench = Bench([ended(output_size=1)], **hook(web))
     monkeypatch.setattr(bench.history, "read_output", broken)
+    monkeypatch.setattr(bench.history, "read_tails", broken)
     async with running(bench):
         bench.add([ended(output_size=1)])
         await eventually(lambda: bench.reported)

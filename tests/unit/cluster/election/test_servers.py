@@ -248,12 +248,15 @@ def test_a_leader_whose_messages_are_lost_is_replaced() -> None:
 
 
 @pytest.mark.parametrize("is_killed", [False, True])
-def test_a_leader_of_a_million_jobs_may_stall_briefly_but_is_still_replaced(is_killed: bool) -> None:
+@pytest.mark.parametrize(("table", "size"), [("jobs", 1_000_000), ("run_records", 66_000)])
+def test_a_leader_with_large_tables_may_stall_briefly_but_is_still_replaced(
+    table: str, size: int, is_killed: bool
+) -> None:
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
         leader = await servers.wait_for_leader()
         for server in servers.servers.values():
-            server.mirror.jobs = range(1_000_000)
+            setattr(server.mirror, table, range(size))
         await asyncio.sleep(3)
         servers.unheard.add(leader.name)
         await asyncio.sleep(1.5)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.timing.fires import compile_schedule
@@ -26,6 +27,13 @@ def test_each_step_finds_the_overdue_fires_of_one_job_at_most():
     )  # fmt: skip
     scheduler = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW, load_incrementally=True)
     assert {len(scheduler.backlogs) for _ in scheduler.loading} == {0, 1, 2, 3}
+
+
+def test_each_step_loads_one_run_at_most():
+    executions = [Execution("job", group, 1, "n1", ExecutionState.SUCCESS) for group in (1, 2, 3)]
+    snapshot = SchedulerSnapshot({}, {}, executions, {}, {}, {}, Cursor(NOW), None)
+    scheduler = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW, load_incrementally=True)
+    assert {len(scheduler.unarchived) for _ in scheduler.loading} == {0, 1, 2, 3}
 
 
 def test_jobs_with_the_same_timing_get_their_own_first_fires():

@@ -1,0 +1,57 @@
+"""Tracks how many ended executions wait on each node to send their output, so that the leader can slow that node down.
+
+Nodes send output only as fast as the history stores it. Without this, it would pile up until their disks were full."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+REPORT_LIFETIME_SECONDS: Final = 20.0
+"""A node only reports its backlog with a part of an output, and sends none if the waiting output has been deleted."""
+
+
+@dataclass(frozen=True, slots=True)
+class _BacklogReport:
+    waiting: int
+    inherited: int
+    """The part of the backlog that an outage has left. It must not delay runs."""
+    expires_at: float
+
+
+class OutputBacklogs:
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._reports: dict[str, _BacklogReport] = {}
+        """The latest report of each node that has a backlog."""
+        self._known_nodes: set[str] = set()
+        """The nodes that have reported since their session began, and since the history's last outage."""
+
+    def record(self, node: str, waiting: int) -> None:
+        previous = self._reports.pop(node, None)
+        if node in self._known_nodes:
+            inherited = 0 if previous is None else min(previous.inherited, waiting)
+        else:
+            inherited = waiting
+            self._known_nodes.add(node)
+        if waiting:
+            self._reports[node] = _BacklogReport(waiting, inherited, self._clock() + REPORT_LIFETIME_SECONDS)
+
+    def forget(self, node: str) -> None:
+        self._reports.pop(node, None)
+        self._known_nodes.discard(node)
+
+    def forget_all(self) -> None:
+        self._reports.clear()
+        self._known_nodes.clear()
+
+    def waiting_on(self, node: str) -> int:
+        """Return the node's whole backlog."""
+        report = self._reports.get(node)
+        return 0 if report is None or report.expires_at <= self._clock() else report.waiting
+
+    def caused_by_load(self) -> dict[str, int]:
+        """Return each node's backlog without the part that an outage has left."""
+        now = self._clock()
+        return {node: one.waiting - one.inherited for node, one in self._reports.items() if one.expires_at > now}
