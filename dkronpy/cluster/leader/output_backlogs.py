@@ -29,21 +29,20 @@ class OutputBacklogs:
         """The nodes that have reported since their session began, and since the history's last outage."""
 
     def record(self, node: str, waiting: int) -> None:
-        previous = self._reports.pop(node, None)
+        previous = self._reports.pop(node, _BacklogReport(0, 0, 0))
         if node in self._known_nodes:
-            inherited = 0 if previous is None else min(previous.inherited, waiting)
-        else:
-            inherited = waiting
+            inherited = previous.inherited
+        else:  # Only the growth is excused, or each short outage would raise the limit.
+            inherited = previous.inherited + max(waiting - previous.waiting, 0)
             self._known_nodes.add(node)
         if waiting:
-            self._reports[node] = _BacklogReport(waiting, inherited, self._clock() + REPORT_LIFETIME_SECONDS)
+            expires_at = self._clock() + REPORT_LIFETIME_SECONDS
+            self._reports[node] = _BacklogReport(waiting, min(inherited, waiting), expires_at)
 
-    def forget(self, node: str) -> None:
-        self._reports.pop(node, None)
+    def note_session_end(self, node: str) -> None:
         self._known_nodes.discard(node)
 
-    def forget_all(self) -> None:
-        self._reports.clear()
+    def note_history_outage(self) -> None:
         self._known_nodes.clear()
 
     def waiting_on(self, node: str) -> int:

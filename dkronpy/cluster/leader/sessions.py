@@ -214,7 +214,7 @@ class NodeSessions:
     def _forget(self, node: str) -> None:
         if node in self._results:
             self._results.pop(node).release_all()
-        self._output_backlogs.forget(node)
+        self._output_backlogs.note_session_end(node)
         self.spools.pop(node, None)
         self.executors_by_node.pop(node, None)
         self._lease_requests.pop(node, None)
@@ -246,7 +246,8 @@ class NodeSessions:
     def check_output_backlogs(self) -> Mapping[str, int]:
         """Return how many outputs wait on each node because the history is too slow, rather than unavailable."""
         if self._history.unavailable_seconds:
-            self._output_backlogs.forget_all()
+            self._output_backlogs.note_history_outage()
+            return {}
         return self._output_backlogs.caused_by_load()
 
     def is_output_delayed(self, node: str) -> bool:

@@ -46,6 +46,7 @@ async def test_the_backlog_of_an_outage_delays_no_run(outage):
         assert not await is_busy_after(bench, session, 0)
         if outage == "history":
             bench.history.broken = HistoryError("it is away")
+            assert not await is_busy_after(bench, session, 0)
             assert not await is_busy_after(bench, session, MAX_WAITING_OUTPUTS)
             assert bench.leader.sessions.is_output_delayed("n1")
             bench.history.broken = None
@@ -55,6 +56,20 @@ async def test_the_backlog_of_an_outage_delays_no_run(outage):
         assert not await is_busy_after(bench, session, 5 * MAX_WAITING_OUTPUTS)
         assert not await is_busy_after(bench, session, 2 * MAX_WAITING_OUTPUTS)
         assert await is_busy_after(bench, session, 3 * MAX_WAITING_OUTPUTS)
+
+
+@on_virtual_clocks
+async def test_an_outage_does_not_excuse_an_earlier_backlog():
+    async with leading() as bench:
+        session = bench.attach()
+        assert not await is_busy_after(bench, session, 0)
+        assert await is_busy_after(bench, session, MAX_WAITING_OUTPUTS)
+        bench.history.broken = HistoryError("it is away")
+        assert not await is_busy_after(bench, session, MAX_WAITING_OUTPUTS)
+        bench.history.broken = None
+        await asyncio.sleep(10)
+        assert await is_busy_after(bench, session, MAX_WAITING_OUTPUTS + 100)
+        assert not await is_busy_after(bench, session, MAX_WAITING_OUTPUTS + 99)
 
 
 @pytest.mark.parametrize("run", ["in flight", "stored", "deleted", "being renamed"])
