@@ -74,7 +74,7 @@ class HistoryWriter:
     _is_being_renamed: Callable[[str], bool] = lambda _: False
     """Returns whether a job's runs may still be stored under its former name."""
     _is_late: Callable[[ExecutionKey], bool] = lambda _: False
-    """Returns whether an output has waited on its node until its run had left the store."""
+    """Returns whether an output was delayed for so long that its run has left the store."""
 
     def __post_init__(self) -> None:
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
@@ -160,6 +160,7 @@ class HistoryWriter:
         executions: list[Execution] = []
         reported: list[ExecutionKey] = []
         chunks: list[OutputChunk] = []
+        streamed: set[ExecutionKey] = set()
         size = taken = 0
         for execution, chunk, from_node in self._queue:
             taken += 1
@@ -170,10 +171,12 @@ class HistoryWriter:
             if chunk is not None:
                 chunks.append(chunk)
                 size += len(chunk.data)
+                if execution is None:
+                    streamed.add(chunk.key)
             if taken == self._batch_limit or size > MAX_BATCH_BYTES:
                 break
         await self._before_output(chunks)
-        deleted = await self._find_deleted_runs({chunk.key for chunk in chunks}.difference(reported))
+        deleted = await self._find_deleted_runs(streamed.difference(reported))
         await self._write(executions, [chunk for chunk in chunks if chunk.key not in deleted] if deleted else chunks)
         self._batch_limit = min(self._batch_limit + 1, MAX_BATCH_ITEMS)
         for execution in executions:

@@ -1,6 +1,6 @@
 """Tracks how many ended executions wait on each node to send their output, so that the leader can slow that node down.
 
-Nodes send output only as fast as the history stores it. Without this, it would pile up until their disks were full."""
+Nodes send output only as fast as the history stores it. The rest piles up on their disks."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 REPORT_LIFETIME_SECONDS: Final = 20.0
-"""A node only reports its backlog with a part of an output, and sends none if the waiting output has been deleted."""
+"""Reports expire because they only arrive with output. A node whose waiting output was deleted sends no update."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,10 +45,9 @@ class OutputBacklogs:
     def note_history_outage(self) -> None:
         self._known_nodes.clear()
 
-    def waiting_on(self, node: str) -> int:
-        """Return the node's whole backlog."""
+    def has_backlog(self, node: str) -> bool:
         report = self._reports.get(node)
-        return 0 if report is None or report.expires_at <= self._clock() else report.waiting
+        return report is not None and report.expires_at > self._clock()
 
     def caused_by_load(self) -> dict[str, int]:
         """Return each node's backlog without the part that an outage has left."""

@@ -252,7 +252,7 @@ class NodeSessions:
 
     def is_output_delayed(self, node: str) -> bool:
         """Return whether a node's output is waiting for a slow or unavailable history."""
-        return bool(self._history.unavailable_seconds or self._output_backlogs.waiting_on(node))
+        return bool(self._history.unavailable_seconds) or self._output_backlogs.has_backlog(node)
 
     # ---- from nodes
 

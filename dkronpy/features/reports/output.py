@@ -65,7 +65,7 @@ class OutputWaiter:
     """Waits until the history has an execution's whole output, or until no more of it arrives: the node may be gone.
     There is no time limit while `is_delayed` says that a node's output is waiting for the history.
 
-    Outputs are checked in batches, because a task and a read for each of thousands would stall the leader."""
+    Outputs are checked in batches, because thousands of separate tasks and reads would stall the leader."""
 
     def __init__(self, history: History, feed: OutputFeed, is_delayed: Callable[[str], bool]) -> None:
         self._history = history
