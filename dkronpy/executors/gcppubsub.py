@@ -17,7 +17,6 @@ from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors.contract import ExecutorOptions, Failed, missing_package
 from dkronpy.executors.publisher import Request
 from dkronpy.plugins.options import Duration, Secret
-from dkronpy.runner.http.progress import describe_connect_error
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.proxies import proxy_middleware
 from dkronpy.util.tls.outgoing import https_context
@@ -151,6 +150,8 @@ class GcpPubSub(Request[PubSubOptions]):
                 raise Failed(f"Pub/Sub refused the message: {self.known}") from None
             raise Failed(f"Pub/Sub failed: {self.known}; {_UNCONFIRMED_TEXT}") from None
         except aiohttp.ClientConnectorError as error:
+            from dkronpy.runner.http.progress import describe_connect_error  # Agents load this module, too.
+
             self.known = describe_connect_error(error) or str(error)
             return False
         except aiohttp.ClientError as error:

@@ -10,7 +10,7 @@ import msgspec
 
 from dkronpy.plugins.contract import Answer, Failed, Task
 from dkronpy.runner.child import run_child
-from dkronpy.runner.shell import strip_own_settings
+from dkronpy.runner.invocation import strip_own_settings
 
 
 async def work(task: Task, output: BinaryIO | None = None) -> str:

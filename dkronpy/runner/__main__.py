@@ -8,7 +8,6 @@ modules that the standard library would import on demand."""
 
 from __future__ import annotations
 
-import argparse
 import asyncio
 import encodings.idna  # noqa: F401
 import faulthandler
@@ -20,9 +19,10 @@ from pathlib import Path
 from typing import Final, TextIO
 
 from dkronpy.runner.crash_report import describe_exception, describe_exit, describe_runner_death, record_cause
+from dkronpy.runner.invocation import strip_own_settings
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.runner import Runner
-from dkronpy.runner.shell import run_self_test, strip_own_settings
+from dkronpy.runner.shell import run_self_test
 from dkronpy.runner.spool import Spool
 from dkronpy.runner.system import capabilities
 from dkronpy.runner.takeover import hold_startup_lock, prepare_spare_slot, take_over
@@ -43,9 +43,10 @@ class _RunnerLoop(IsolatedThreadsMixin, asyncio.SelectorEventLoop):
 
 def main() -> int:
     """Fork. The child becomes the runner, and the parent waits until it serves."""
-    parser = argparse.ArgumentParser(prog="python -m dkronpy.runner", description="Run the jobs of a node.")
-    parser.add_argument("--spool", type=Path, required=True, metavar="DIR", help="the spool directory")
-    path: Path = parser.parse_args().spool.absolute()
+    if len(sys.argv) != 3 or sys.argv[1] != "--spool":  # Only agents start it, and argparse would stay in memory.
+        sys.stderr.write("usage: python -m dkronpy.runner --spool DIR\n")
+        return 2
+    path = Path(sys.argv[2]).absolute()
     receiver, sender = os.pipe()
     child = os.fork()
     if not child:

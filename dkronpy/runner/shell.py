@@ -29,6 +29,7 @@ from dkronpy.runner.child import PACKAGE_ROOT, module_command
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.crash_report import describe_exception
 from dkronpy.runner.directories import RunDirectories
+from dkronpy.runner.invocation import build_argv, job_name, merge_job_variables
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.run_files import RunFiles
 from dkronpy.runner.secret_values import KEY_VARIABLE
@@ -43,24 +44,6 @@ from dkronpy.runner.system.process import SpawnedChild, UnixAccount
 from dkronpy.runner.system.users import JobUser, look_up_user, needs_user_lookup
 
 log = logging.getLogger(__name__)
-
-# ---- The arguments and environment variables of a job's process.
-
-
-def merge_job_variables(config: ShellConfig, dispatch: Dispatch) -> dict[str, str]:
-    """Return the variables of the servers, the job and the trigger. Later sources win, and all override the node's."""
-    return {**dispatch.env, **config.env, **dispatch.overrides}
-
-
-def build_argv(config: ShellConfig, dispatch: Dispatch) -> tuple[str, ...]:
-    if not config.append_run:
-        return config.argv
-    return (*config.argv, job_name(dispatch), execution_id(dispatch.group, dispatch.attempt, dispatch.node))
-
-
-def job_name(dispatch: Dispatch) -> str:
-    """Return the name that the job's process sees. A job from the scheduler dsari keeps its original name."""
-    return dispatch.env.get("JOB_NAME", dispatch.job)
 
 
 def _directory_variables(config: ShellConfig, dispatch: Dispatch, directory: Path, data_dir: Path) -> dict[str, str]:
@@ -83,14 +66,8 @@ def _directory_variables(config: ShellConfig, dispatch: Dispatch, directory: Pat
 
 # ---- The `shell` executor: runs a command as a process.
 
-_SETTING_PREFIXES: Final = ("DKRON_", "DKRONPY_")
 _SCRIPT_COMMAND: Final = (sys.executable, "-I", "-S", "-X", "utf8", command.__file__)
 _SHEBANG_PATTERN: Final = re.compile(rb"#![ \t]*(\S+)")
-
-
-def strip_own_settings(environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the runner's environment without the product's own settings, which may contain secrets."""
-    return {name: value for name, value in environment.items() if not name.startswith(_SETTING_PREFIXES)}
 
 
 class Launcher:

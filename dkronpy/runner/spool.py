@@ -17,9 +17,9 @@ import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.output_marks import OutputMarks
-from dkronpy.runner.directories import OutputFile
 from dkronpy.runner.secret_values import SecretMask
 from dkronpy.runner.slots import list_slots
+from dkronpy.runner.system.output_file import OutputFile
 
 log = logging.getLogger(__name__)
 

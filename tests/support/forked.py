@@ -31,8 +31,8 @@ from dkronpy.cluster.node import runner_client
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.fields import build_validator
 from dkronpy.executors import found
+from dkronpy.runner.invocation import strip_own_settings
 from dkronpy.runner.protocol import RunnerError
-from dkronpy.runner.shell import strip_own_settings
 
 ROOT = Path(__file__).resolve().parents[2]
 _IMPORTED = (

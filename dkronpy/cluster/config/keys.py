@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -101,8 +100,10 @@ def variable_name(flag: str) -> str:
 def did_you_mean(wrong: str, allowed: Iterable[str], prefix: str = "") -> str:
     """Return ` (did you mean …?)` if an allowed name is similar to `wrong`, or is the only name that contains it as a
     word. Otherwise return an empty string."""
+    from difflib import get_close_matches  # Only mistakes need it.
+
     folded = {name.lower(): name for name in allowed}
-    matches = difflib.get_close_matches(wrong.lower(), folded, n=1)
+    matches = get_close_matches(wrong.lower(), folded, n=1)
     if not matches:
         matches = [name for name in folded if wrong.lower() in re.split("[-_]", name)]
     return f" (did you mean {prefix}{folded[matches[0]]}?)" if len(matches) == 1 else ""

@@ -20,7 +20,6 @@ from dkronpy.cluster.config.keys import (
 )
 from dkronpy.cluster.discovery.lines import is_provider_line, split_entries
 from dkronpy.core.values.scalars import as_text
-from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.files.text import read_text
 
 # ---- Values stay text, because YAML would misread `8:30`, `no` or `0012`. Each setting has its own parser.
@@ -31,6 +30,8 @@ _SUFFIXES_TEXT: Final = f"{', '.join(CONFIG_SUFFIXES[:-1])} or {CONFIG_SUFFIXES[
 
 def read_config(path: Path) -> object:
     """Parse a file in the format of its suffix. Raises OSError, and ValueError with the position in the file."""
+    from dkronpy.util.files.documents import parse_single_document  # Workers start without PyYAML.
+
     return parse_single_document(read_text(path), path.suffix.lower())
 
 

@@ -5,7 +5,6 @@ Any part of a mistyped line may be a secret, so messages only repeat known names
 
 from __future__ import annotations
 
-import difflib
 import json
 import re
 from collections.abc import Iterator
@@ -91,9 +90,11 @@ def _find_warnings(provider: str, options: dict[str, str]) -> Iterator[str]:
     previous = ""
     for name, value in options.items():
         if name not in known.names:
+            from difflib import get_close_matches  # Only mistakes need it.
+
             # An unknown name after a secret may be the rest of that secret, if the user forgot quotes.
             label = f"the option after {previous}" if previous in SECRET_OPTIONS else name
-            similar = difflib.get_close_matches(name.lower(), known.names, n=1)
+            similar = get_close_matches(name.lower(), known.names, n=1)
             hint = "".join(f" (did you mean {each}?)" for each in similar)
             yield f"{label} is unknown and has no effect{hint}"
         elif value and (choices := known.choices.get(name)) and value not in choices:

@@ -19,7 +19,7 @@ from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.process_limits import ProcessLimits
 from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig, parse_shell
-from dkronpy.runner.shell import build_argv, merge_job_variables
+from dkronpy.runner.invocation import build_argv, merge_job_variables
 from dkronpy.runner.system.priority import read_ulimit
 from dkronpy.runner.system.users import list_groups
 from dkronpy.util.threads import DaemonThreadPool

@@ -15,8 +15,8 @@ from typing import Final
 from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
 from dkronpy.runner.child import PACKAGE_ROOT, module_command
 from dkronpy.runner.crash_report import describe_exit, read_cause, record_cause
+from dkronpy.runner.invocation import strip_own_settings
 from dkronpy.runner.protocol import SHUTTING_DOWN_REASON, RunnerConnection, RunnerError
-from dkronpy.runner.shell import strip_own_settings
 from dkronpy.runner.slots import RunnerSlot
 from dkronpy.runner.spool import output_directory, read_output, spool_name
 from dkronpy.runner.system.capabilities import enable_inheritance

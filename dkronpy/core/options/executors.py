@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Mapping
-from difflib import get_close_matches
 from typing import Final
 
 import msgspec
@@ -94,6 +93,8 @@ def config_warnings(executor: str, config: Mapping[str, str]) -> Problems:
 
 
 def _unknown_executor_message(executor: str) -> str:
+    from difflib import get_close_matches  # Only mistakes need it.
+
     names = (*sorted(known_executors()), EXTERNAL_EXECUTOR)
     choices = f"write one of {', '.join(names)}"
     if not executor:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import difflib
 import functools
 import os
 import re
@@ -104,6 +103,8 @@ def _windows_zones() -> dict[str, str]:
 
 def suggest_zone_name(name: str) -> str:
     """Say which IANA name to write instead of an unknown one."""
+    from difflib import get_close_matches  # Only mistakes need it.
+
     word = " ".join(name.split()).strip("\"'").replace("\N{MINUS SIGN}", "-")
     if offset := _OFFSET_PATTERN.fullmatch(word.upper().replace(" ", "")):
         return _suggest_for_offset(*offset.groups())
@@ -116,7 +117,7 @@ def suggest_zone_name(name: str) -> str:
     names = _zones_by_lower_name()
     normalized = word.lower().replace(" ", "_")
     close = [normalized] if normalized in names else [lower for lower in names if lower.endswith("/" + normalized)]
-    close = (close or difflib.get_close_matches(normalized, names, n=1, cutoff=0.75))[:3]
+    close = (close or get_close_matches(normalized, names, n=1, cutoff=0.75))[:3]
     return f"did you mean {join_with_or([names[lower] for lower in close])}?" if close else _DEFAULT_HINT
 
 

@@ -6,7 +6,6 @@ from typing import Annotated, Any, Literal, cast
 
 from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors.contract import ExecutorOptions
-from dkronpy.util.files.documents import parse_single_document
 
 Json = dict[str, Any]
 
@@ -57,6 +56,8 @@ class EcsOptions(ExecutorOptions, frozen=True, kw_only=True, rename="camel"):
 
 def read_definition(text: str) -> Json:
     """Read a task definition. Raises ValueError."""
+    from dkronpy.util.files.documents import parse_single_document  # Workers start without PyYAML.
+
     document: object = parse_single_document(text)
     if not isinstance(document, dict):
         raise ValueError("must be an object: write a task definition with family and containerDefinitions")

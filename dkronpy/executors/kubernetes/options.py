@@ -8,7 +8,6 @@ from typing import Annotated, Any, Final, NamedTuple, cast
 from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import Command, Duration, Size
-from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.kubernetes.objects import Object, object_at
 
 _GENERATED_LABELS: Final = frozenset(
@@ -32,6 +31,8 @@ class PodTemplate(NamedTuple):
 
 def read_template(text: str) -> PodTemplate:
     """Read a Job, a pod template, or a pod's spec. Raises ValueError."""
+    from dkronpy.util.files.documents import parse_single_document  # Workers start without PyYAML.
+
     parsed: object = parse_single_document(text)
     if not isinstance(parsed, dict):
         raise ValueError("must be an object: write a Job, a pod template or a pod's spec")

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import re
-import tomllib
 from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple, cast
 
@@ -141,6 +140,8 @@ def _check_characters(value: object) -> None:
 
 
 def _parse_toml(text: str) -> object:
+    import tomllib  # The runner never reads TOML.
+
     try:
         table = tomllib.loads(text, parse_float=VerbatimFloat)
     except ValueError as error:  # This includes a number with too many digits.

@@ -13,7 +13,6 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 import msgspec
 
-from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.files.text import read_text
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.tls.outgoing import TlsFiles, client_context, reloading_context
@@ -128,6 +127,8 @@ def find_access(kubeconfig: str, fix: str) -> ApiAccess:
 
 
 def _read_kubeconfig(path: Path) -> KubeconfigAccess:
+    from dkronpy.util.files.documents import parse_single_document  # Workers start without PyYAML.
+
     folder = path.absolute().parent
     try:
         config = msgspec.convert(parse_single_document(read_text(path)), _Kubeconfig)

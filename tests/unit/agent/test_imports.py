@@ -1,24 +1,38 @@
-"""A worker runs on every machine, so it loads nothing that only servers need."""
+"""A worker and its runner are on every machine, so they load nothing that they don't need."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 
+from dkronpy.util import aes_gcm
+
 WORKER = """
 import sys
-from dkronpy.agent import agent
-from dkronpy.agent.executors import _load_plugins
 from dkronpy.cli.main import main
+from dkronpy.util.tls import lean_aiohttp
 
 async def start(self, stack):
+    from dkronpy.agent.executors import _load_plugins
+    from dkronpy.cluster.gossip.codec.framing import GossipKeyring
+    from dkronpy.cluster.rpc.channel import FrameCipher
+
     _load_plugins()
-    print(*sys.modules)
+    GossipKeyring([bytes(16)]).encrypt(b"gossip")
+    FrameCipher(bytes(32)).encrypt(b"frame")
+    print(*(name for name, module in sys.modules.items() if module))
 
 async def serve(self):
     return 0
 
-agent.Agent.start, agent.Agent.serve = start, serve
+def import_and_replace_agent(original=lean_aiohttp.import_lean_aiohttp):
+    assert "aiohttp" not in sys.modules, "it has loaded the certificate authorities already"
+    original()
+    from dkronpy.agent.agent import Agent
+
+    Agent.start, Agent.serve = start, serve
+
+lean_aiohttp.import_lean_aiohttp = import_and_replace_agent
 sys.exit(main(["agent", "--retry-join=127.0.0.1"]))
 """
 ONLY_FOR_SERVERS = {
@@ -29,7 +43,36 @@ ONLY_FOR_SERVERS = {
 }
 
 
-def test_a_worker_loads_no_code_of_servers() -> None:
-    modules = subprocess.run([sys.executable, "-c", WORKER], capture_output=True, text=True, check=True).stdout.split()
+NOT_FOR_IDLE_WORKERS = {
+    *("dkronpy.executors.kubernetes.job_run", "dkronpy.util.kubernetes.client"),
+    *("dkronpy.runner.directories", "dkronpy.runner.http", "dkronpy.runner.shell"),
+    *("difflib", "frozenlist._frozenlist", "tomllib", "yaml"),
+}
+NOT_FOR_IDLE_RUNNERS = {
+    *("dkronpy.cli", "dkronpy.client", "dkronpy.cluster", "dkronpy.executors"),
+    *("aiohttp", "argparse", "cryptography", "difflib", "importlib.abc", "tempfile", "tomllib", "uvloop"),
+}
+
+
+def list_modules(program: str) -> list[str]:
+    command = [sys.executable, "-c", program]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout.split()
+
+
+def test_a_worker_loads_only_what_it_needs() -> None:
+    modules = list_modules(WORKER)
     assert "dkronpy.cluster.node.node" in modules
     assert not ONLY_FOR_SERVERS.intersection(modules)
+    assert not NOT_FOR_IDLE_WORKERS.intersection(modules)
+    assert ("cryptography" in modules) == (aes_gcm._load_openssl() is None)
+
+
+def test_a_runner_loads_only_what_it_needs() -> None:
+    modules = list_modules("import sys, dkronpy.runner.__main__; print(*sys.modules)")
+    assert "dkronpy.runner.supervisor" in modules
+    assert not (ONLY_FOR_SERVERS | NOT_FOR_IDLE_RUNNERS).intersection(modules)
+
+
+def test_a_server_encrypts_with_the_faster_library() -> None:
+    program = "import dkronpy.agent.server.agent, dkronpy.util.aes_gcm as aes; print(aes.create_cipher(bytes(16)))"
+    assert "_CryptographyAesGcm" in list_modules(program)[0]

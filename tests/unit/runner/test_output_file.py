@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.runner import directories
 from dkronpy.runner.spool import SpoolOutput, list_segments
+from dkronpy.runner.system import output_file
 
 
 @pytest.fixture
@@ -49,14 +49,14 @@ def test_another_runner_adds_what_is_missing(spool: Path, file: Path, copied: in
 
 
 def test_it_is_limited(spool: Path, file: Path, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(directories, "MAX_OUTPUT_FILE_BYTES", 10)
+    monkeypatch.setattr(output_file, "MAX_OUTPUT_FILE_BYTES", 10)
     for _ in range(2):
         output = SpoolOutput.resume(spool)
         output.copy_to(file.parent)
         for _ in range(3):
             output.append(b"12345678")
         output.close()
-    assert file.read_bytes() == b"1234567812" + directories._TRUNCATED_NOTE
+    assert file.read_bytes() == b"1234567812" + output_file._TRUNCATED_NOTE
 
 
 def test_on_a_full_disk_the_spool_comes_first(spool: Path, file: Path, monkeypatch: pytest.MonkeyPatch):
@@ -72,7 +72,7 @@ def test_on_a_full_disk_the_spool_comes_first(spool: Path, file: Path, monkeypat
     monkeypatch.setattr(os, "pwrite", write)
     output.append(b" and later")
     assert (output.size, output.write_error, output.inline_data) == (17, "", b"earlier and later")
-    assert file.read_bytes() == directories._EMPTIED_NOTE
+    assert file.read_bytes() == output_file._EMPTIED_NOTE
     output.close()
 
 
@@ -88,7 +88,7 @@ def test_it_gives_way_when_it_can_not_be_written(spool: Path, file: Path, monkey
     monkeypatch.setattr(os, "write", full)
     for text in (b"some", b"more", b"last"):
         output.append(text)
-    assert (output.inline_data, file.read_bytes()) == (b"somemorelast", directories._EMPTIED_NOTE)
+    assert (output.inline_data, file.read_bytes()) == (b"somemorelast", output_file._EMPTIED_NOTE)
     output.close()
 
 

@@ -1,0 +1,34 @@
+"""Builds the arguments and environment variables of a job's process. The agent needs them too, to enforce the node's
+limits, and should not have to load the code that starts processes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from dkronpy.core.model.nodes.messages import Dispatch
+from dkronpy.core.model.runs.execution import execution_id
+from dkronpy.core.options.shell import ShellConfig
+
+_SETTING_PREFIXES: Final = ("DKRON_", "DKRONPY_")
+
+
+def merge_job_variables(config: ShellConfig, dispatch: Dispatch) -> dict[str, str]:
+    """Return the variables of the servers, the job and the trigger. Later sources win, and all override the node's."""
+    return {**dispatch.env, **config.env, **dispatch.overrides}
+
+
+def build_argv(config: ShellConfig, dispatch: Dispatch) -> tuple[str, ...]:
+    if not config.append_run:
+        return config.argv
+    return (*config.argv, job_name(dispatch), execution_id(dispatch.group, dispatch.attempt, dispatch.node))
+
+
+def job_name(dispatch: Dispatch) -> str:
+    """Return the name that the job's process sees. A job from the scheduler dsari keeps its original name."""
+    return dispatch.env.get("JOB_NAME", dispatch.job)
+
+
+def strip_own_settings(environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the runner's environment without the product's own settings, which may contain secrets."""
+    return {name: value for name, value in environment.items() if not name.startswith(_SETTING_PREFIXES)}
