@@ -6,8 +6,8 @@ import re
 import warnings
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from functools import partial
-from typing import Final
+from functools import cached_property, partial
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -26,6 +26,7 @@ from dkronpy.core.options.webhooks import ID_HEADER, SIGNATURE_HEADER, TIMESTAMP
 from dkronpy.core.values.environment import find_secret_names, is_url_with_secrets, without_placeholders
 from dkronpy.core.values.go_pattern import Pattern, PatternError, compile_go_pattern
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
+from dkronpy.util.net.urls import host_of, split_url
 
 SIGNING_OPTION: Final = "signingSecret"
 HOST_LIMIT_OPTION: Final = "maxCallsPerHost"
@@ -41,7 +42,15 @@ _TOKEN_PATTERN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")  # RFC 9110, 
 _CERTIFICATE_PATTERN: Final = re.compile(r"(?a)-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 
 
-class HttpConfig(msgspec.Struct, frozen=True, gc=False):
+class UrlParts(NamedTuple):
+    """The results of `host_of` and `split_url`."""
+
+    host: str
+    server: str
+    target: str
+
+
+class HttpConfig(msgspec.Struct, frozen=True, dict=True):
     """The parsed options of the executor `http`. A `timeout` of 0 means no limit."""
 
     method: str = ""
@@ -69,6 +78,11 @@ class HttpConfig(msgspec.Struct, frozen=True, gc=False):
     """The call waits until fewer calls to its host are in flight. 0 means that the job sets no limit."""
     display_url: str = ""
     """The URL to show in messages if secrets were filled into `url`. It has their placeholders instead."""
+
+    @cached_property
+    def address(self) -> UrlParts:
+        """The parts of the URL. A runner keeps a job's options, so it splits the URL only once."""
+        return UrlParts(host_of(self.url), *split_url(self.url))
 
 
 def parse_http(config: Mapping[str, str]) -> HttpConfig:

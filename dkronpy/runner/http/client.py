@@ -16,7 +16,6 @@ from dkronpy.runner.http.host_queue import HostQueue
 from dkronpy.runner.http.outcome import HttpOutcome
 from dkronpy.runner.spool import format_note
 from dkronpy.runner.system.deferred_modules import DeferredModules
-from dkronpy.util.net.urls import host_of
 from dkronpy.util.threads import DaemonThreadPool
 
 if TYPE_CHECKING:
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
 _SENDER_MODULES: Final = (
     *(f"dkronpy.util.{name}" for name in ("files.text", "tls.outgoing", "net.hosts", "net.requests", "net.proxies")),
     "dkronpy.runner.system.pattern_search",
-    *(f"dkronpy.runner.http.{name}" for name in ("progress", "request", "connections", "sender")),
+    *(f"dkronpy.runner.http.{name}" for name in ("progress", "request", "connections", "deadlines", "sender")),
 )
 _NOTE_DELAY_SECONDS: Final = 2.0  # The output of an unfinished run needs a file, which a burst should not pay for.
 _IMPORT_THREAD: Final = DaemonThreadPool("the files of aiohttp")
@@ -55,7 +54,7 @@ class HttpJobClient:
         except (ImportError, OSError) as error:
             return HttpOutcome(ExecutionState.FAILED, f"the runner can't import aiohttp ({error}): restart the agent")
         webhook_id = build_webhook_id(dispatch.job, dispatch.env.get(JOB_CREATED_VARIABLE, ""), dispatch.group)
-        key = (host_of(config.url), config.max_calls > 0)
+        key = (config.address.host, config.max_calls > 0)
         queue = self._queues[key]
         limit = min(config.max_calls or MAX_CALLS_PER_HOST, self._max_descriptors)
         try:

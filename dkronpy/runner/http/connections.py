@@ -112,6 +112,11 @@ class HttpConnection(ResponseHandler):
             self.closed_before_request = int.from_bytes(count, sys.byteorder) >= self._request_bytes
         super().eof_received()
 
+    def resume_reading(self, resume_parser: bool = True) -> None:
+        # aiohttp calls this whenever a piece of the body is read. After a complete response, there is nothing to parse.
+        if self._reading_paused or (self._payload is not None and not self._payload.is_eof()):
+            super().resume_reading(resume_parser)
+
     def data_received(self, data: bytes) -> None:
         super().data_received(data)
         # After an invalid chunk, aiohttp closes the connection, but leaves the reader of the body waiting.

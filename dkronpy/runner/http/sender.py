@@ -17,14 +17,15 @@ from aiohttp.http import HttpProcessingError
 
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.values.go_pattern import Pattern
 from dkronpy.core.values.units import format_duration
 from dkronpy.runner.http.connections import ConnectionPool, HttpConnection
+from dkronpy.runner.http.deadlines import Deadlines
 from dkronpy.runner.http.outcome import HttpOutcome
 from dkronpy.runner.http.progress import HttpResponse, RequestProgress, describe_connect_error
 from dkronpy.runner.http.request import RequestParts, RequestTemplate, drops_body, follow_redirect
 from dkronpy.runner.system.pattern_search import MAX_SEARCH_SECONDS, PatternSearcher
 from dkronpy.util.files.text import file_version
-from dkronpy.util.net.urls import split_url
 from dkronpy.util.threads import DaemonThreadPool
 from dkronpy.util.tls.outgoing import TlsFiles, client_context
 
@@ -44,6 +45,7 @@ class HttpSender:
     def __init__(self, max_descriptors: int) -> None:
         self._pool = ConnectionPool(max_descriptors)
         self._get_template = lru_cache(_MAX_TEMPLATES)(RequestTemplate)
+        self._deadlines = Deadlines()
         self._searcher = PatternSearcher()
 
     async def call(
@@ -51,28 +53,33 @@ class HttpSender:
     ) -> HttpOutcome:
         """Make the call, and pass the body of the response to `write`, in pieces of at most `piece_bytes`."""
         progress = RequestProgress()
-        timeout = asyncio.timeout(None)
+        task = asyncio.current_task()
+        assert task is not None, "a coroutine runs in a task"
         stall: list[str] = []
 
         def time_out() -> None:
             stall.extend(progress.describe_stall())  # This comes first, because the timeout closes the connection.
-            timeout.reschedule(0)
+            task.cancel()
 
-        timer = asyncio.get_running_loop().call_later(config.timeout / 1e9 or math.inf, time_out)
+        timeout = config.timeout / 1e9 or math.inf
+        self._deadlines.add(timeout, time_out)
         try:
-            async with timeout:
-                status, body = await self._exchange(config, webhook_id, progress, write, piece_bytes)
-        except (aiohttp.ClientError, HttpProcessingError, OSError, ValueError) as error:
-            if timeout.expired():
+            status, body = await self._exchange(config, webhook_id, progress, write, piece_bytes)
+        except (asyncio.CancelledError, aiohttp.ClientError, HttpProcessingError, OSError, ValueError) as error:
+            if stall and not task.uncancel():  # A further cancellation is a kill, which takes precedence.
                 phase, connect_error = stall
                 text = f"no complete response within {format_duration(config.timeout)}: {phase}"
                 return HttpOutcome(ExecutionState.TIMED_OUT, text, text, connect_error)
+            if isinstance(error, asyncio.CancelledError):
+                raise
             url = _shorten_url(config.display_url or config.url)
             text = f"{config.method} {url}: {progress.describe_failure(error)}"
             return HttpOutcome(ExecutionState.FAILED, text, text, describe_connect_error(error))
         finally:
-            timer.cancel()
-        problem = await self._check_response(config, progress.name_responder("the server"), status, body)
+            self._deadlines.discard(timeout, time_out)
+        problem = _check_status(config, progress, status)
+        if not problem and config.body_pattern is not None:
+            problem = await self._check_body(config.body_pattern, body)
         return HttpOutcome(ExecutionState.FAILED if problem else ExecutionState.SUCCESS, problem)
 
     async def close(self) -> None:
@@ -87,7 +94,7 @@ class HttpSender:
         piece_bytes: int,
     ) -> tuple[int, bytearray]:
         """Return the status, and as much of the body as `expectBody` needs."""
-        server, target = split_url(config.url)
+        _, server, target = config.address
         tls = await _get_tls_context(config)
         parts = RequestParts(config.method, server, config.headers, tls, config.bypass_proxy)
         body = config.body.encode()
@@ -132,20 +139,23 @@ class HttpSender:
         progress.is_connected = True
         return connection, await connection.send(route.method, request)
 
-    async def _check_response(self, config: HttpConfig, sender: str, status: int, body: bytearray) -> str:
-        """Explain why the response isn't the expected one. Returns an empty string if it is."""
-        if not (status in config.success_codes if config.success_codes else 200 <= status <= 299):
-            expected = ", ".join(map(str, config.success_codes)) or "2xx"
-            return f"{sender} answered {status}, expected {expected}"
-        if config.body_pattern is None:
-            return ""
+    async def _check_body(self, pattern: Pattern, body: bytearray) -> str:
+        """Explain why the body isn't the expected one. Returns an empty string if it is."""
         try:
-            matches = await self._searcher.search(config.body_pattern, bytes(body))
+            matches = await self._searcher.search(pattern, bytes(body))
         except OSError as error:
             return f"the search for expectBody has failed: {error}"
         if matches is None:
             return f"expectBody took longer than {MAX_SEARCH_SECONDS} s to match: use a simpler pattern"
-        return "" if matches else f"the body does not match {config.body_pattern.pattern!r}"
+        return "" if matches else f"the body does not match {pattern.pattern!r}"
+
+
+def _check_status(config: HttpConfig, progress: RequestProgress, status: int) -> str:
+    """Explain why the status isn't an expected one. Returns an empty string if it is."""
+    if status in config.success_codes if config.success_codes else 200 <= status <= 299:
+        return ""
+    expected = ", ".join(map(str, config.success_codes)) or "2xx"
+    return f"{progress.name_responder('the server')} answered {status}, expected {expected}"
 
 
 async def _read_body(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import json
 import re
 import socket
@@ -16,6 +17,7 @@ from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import parse_http
 from dkronpy.runner.http import HttpJobClient, HttpOutcome
+from dkronpy.runner.http.progress import RequestProgress
 from tests.support.certificates import equip, make_certificates
 from tests.support.outside.raw_server import OK, Then, raw_server, reset, stall
 from tests.support.processes import free_port
@@ -200,3 +202,28 @@ async def test_a_response_is_written_whole_in_small_pieces() -> None:
         )
         await client.close()
     assert (outcome.state, b"".join(pieces), max(map(len, pieces))) == (ExecutionState.SUCCESS, body, 1000)
+
+
+@pytest.mark.parametrize("size", [2, 3_000_000], ids=["short", "long enough to pause reading"])
+async def test_compressed_responses_are_read_whole(size: int) -> None:
+    packed = gzip.compress(b"x" * size)
+    pieces: list[bytes] = []
+    client = HttpJobClient()
+    answer = HEAD + b"Content-Encoding: gzip\r\nContent-Length: %d\r\n\r\n%b" % (len(packed), packed)
+    async with raw_server(answer, stall) as server:
+        config = parse_http({"method": "GET", "url": f"http://{server.address}/"})
+        outcome = await client.run(DISPATCH, config, pieces.append)
+        await client.close()
+    assert (outcome.error, b"".join(pieces) == b"x" * size) == ("", True)
+
+
+async def test_a_kill_takes_precedence_over_a_timeout_at_the_same_moment(monkeypatch: pytest.MonkeyPatch) -> None:
+    def kill(_progress: RequestProgress) -> tuple[str, str]:
+        call.cancel()
+        return "", ""
+
+    monkeypatch.setattr(RequestProgress, "describe_stall", kill)
+    async with raw_server(b"", stall) as server:
+        call = asyncio.create_task(get(f"http://{server.address}/", timeout="100ms"))
+        with pytest.raises(asyncio.CancelledError):
+            await call
