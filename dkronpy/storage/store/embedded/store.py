@@ -18,6 +18,7 @@ from collections.abc import AsyncIterator, Collection, Generator, Iterable, Iter
 from contextlib import closing, contextmanager
 from copy import copy
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import TypeVar
 
@@ -37,6 +38,7 @@ _MAX_GATHER_SECONDS = 0.004
 """A commit waits for other commits to share its transaction until it reaches either of these two limits."""
 
 _ROWS_PER_STATEMENT = 128  #  SQLite binds at most 32,766 values, and long prepared statements use memory
+_ROWS_PER_LENGTH = 16
 _ROWS_PER_FETCH = 100  # reading this many rows takes well below 1 ms
 _LIST_SQL = """\
 SELECT NULL, NULL, revision FROM meta
@@ -263,8 +265,9 @@ class _WriterThread(threading.Thread):
         """Write one transaction: read the revisions that matter, decide each commit in the state that the earlier ones
         left, and write each key's final value."""
         self._db.execute("BEGIN IMMEDIATE")
-        parts = (part for commit in batch for part in (*commit.guards, *commit.operations))
-        revisions = self._read_revisions({part.key for part in parts if not isinstance(part, Put)})
+        guarded = {guard.key for commit in batch for guard in commit.guards}
+        deleted = {op.key for commit in batch for op in commit.operations if not isinstance(op, Put)}
+        revisions = self._read_revisions(guarded | deleted)
         newest = self._revision
         final: dict[str, StoreEvent] = {}
         published: list[tuple[StoreEvent, ...]] = []
@@ -273,14 +276,17 @@ class _WriterThread(threading.Thread):
             if failed_keys:
                 commit.outcome = contract.StoreConflictError(failed_keys[0])
                 continue
-            changes = [op for op in commit.operations if isinstance(op, Put) or revisions.get(op.key, 0)]
-            if changes:
+            events: list[StoreEvent] = []
+            for operation in commit.operations:
+                key = operation.key
+                value = operation.value if isinstance(operation, Put) else None
+                if value is not None or revisions.get(key):
+                    final[key] = event = StoreEvent(key, value, newest + 1)
+                    revisions[key] = 0 if value is None else newest + 1
+                    events.append(event)
+            if events:
                 newest += 1
-                events = tuple(StoreEvent(op.key, op.value if isinstance(op, Put) else None, newest) for op in changes)
-                for event in events:
-                    final[event.key] = event
-                    revisions[event.key] = 0 if event.value is None else newest
-                published.append(events)
+                published.append(tuple(events))
             commit.outcome = newest
         if final:
             self._write_events(final.values(), newest, in_place=in_place)
@@ -293,8 +299,7 @@ class _WriterThread(threading.Thread):
         revisions: dict[str, int] = {}
         for chunk in _chunks([*keys]):
             # The result is a single row, because each row would release the interpreter lock.
-            wanted = ",".join([f"({index},?)" for index in range(len(chunk))])
-            (found,) = self._db.execute(_REVISIONS_SQL.format(wanted), chunk).fetchone()
+            (found,) = self._db.execute(_build_revisions_sql(len(chunk)), chunk).fetchone()
             numbers = [*map(int, (found or "").split())]
             revisions.update(zip(map(chunk.__getitem__, numbers[::2]), numbers[1::2], strict=True))
         return revisions
@@ -302,15 +307,27 @@ class _WriterThread(threading.Thread):
     def _write_events(self, events: Collection[StoreEvent], newest: int, *, in_place: bool) -> None:
         for chunk in _chunks([event for event in events if event.value is not None]):
             rows = ",".join(["(?,?,?)"] * len(chunk))
-            fields = [field for event in chunk for field in (event.key, event.value, event.revision)]
+            # The module sqlite3 binds a bytearray at once, but first searches for an adapter of bytes.
+            fields = [field for e in chunk for field in (e.key, bytearray(e.value or b""), e.revision)]
             self._db.execute((_UPDATE_SQL if in_place else _REPLACE_SQL).format(rows), fields)
         for chunk in _chunks([event.key for event in events if event.value is None]):
             self._db.execute(f"DELETE FROM kv WHERE key IN ({','.join('?' * len(chunk))})", chunk)
         self._db.execute("UPDATE meta SET revision = ?", (newest,))
 
 
+@cache
+def _build_revisions_sql(keys: int) -> str:
+    return _REVISIONS_SQL.format(",".join([f"({index},?)" for index in range(keys)]))
+
+
 def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
-    return (items[start : start + _ROWS_PER_STATEMENT] for start in range(0, len(items), _ROWS_PER_STATEMENT))
+    """Split the rows among statements. These have so few different lengths that the connection keeps all of them
+    prepared. Preparing a statement costs a third as much as running it."""
+    whole = len(items) - len(items) % _ROWS_PER_LENGTH
+    for start in range(0, whole, _ROWS_PER_STATEMENT):
+        yield items[start : min(start + _ROWS_PER_STATEMENT, whole)]
+    if whole < len(items):
+        yield items[whole:]
 
 
 async def _read_page(db: sqlite3.Connection, prefix: str, after: str, limit: int) -> Page:

@@ -222,3 +222,15 @@ async def test_a_slow_watch_is_dropped_and_blocks_nobody(tmp_path: Path) -> None
     with pytest.raises(CompactedError):
         await anext(slow)
     await store.close()
+
+
+@pytest.mark.parametrize("count", [1, 15, 16, 17, 127, 128, 129, 144, 145, 256])
+async def test_a_commit_is_written_whole_however_it_is_split_into_statements(tmp_path: Path, count: int) -> None:
+    store = SqliteStore(tmp_path / "store.db")
+    await store.open()
+    values = {f"key{n:03}": b"x" * n for n in range(count)}
+    revision = await store.commit([], [Put(key, value) for key, value in values.items()])
+    assert (await store.list("key")).entries == tuple(StoreEntry(key, value, revision) for key, value in values.items())
+    await store.commit([], [Delete(key) for key in values])
+    assert (await store.list("key")).entries == ()
+    await store.close()
