@@ -21,7 +21,7 @@ from dkronpy.api.base.streams import SseStream, encode_event
 from dkronpy.api.runs.executions import ExecutionId, require_execution
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, execution_id
+from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
@@ -141,12 +141,10 @@ class OutputRoutes(ContextResource, tag="executions"):
     @contextmanager
     def _watch_execution(self, key: ExecutionKey) -> Generator[asyncio.Event]:
         """Yield an event that is set whenever the execution's output or record changes."""
-        job, group, attempt, node = key
-        id = execution_id(group, attempt, node)
 
         def listen(changes: Sequence[RecordChange]) -> None:
             for change in changes:
-                if change.kind == "renames" or (change.kind == "runs" and change.name == job and change.key == id):
+                if change.kind == "renames" or (change.kind == "runs" and (change.new or change.old).key == key):
                     changed.set()
 
         with self._catalog.feed.follow(key) as changed:

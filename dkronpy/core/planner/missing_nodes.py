@@ -73,8 +73,10 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
             return [], Blocker(Reason.NO_TARGET, detail)
         if away := [node for node in nodes if node not in matches.in_session]:
             return [], Blocker(Reason.NO_TARGET, absent_nodes=away)
-    else:
+    elif matches.has_choice:
         nodes = matches.pick(scheduler.rng, scheduler.deprioritized_nodes(job.name) | scheduler.load.busy.nodes)
+    else:
+        nodes = matches.pick(scheduler.rng)
     if not nodes:
         away = matches.absent_labels or unknown_last_node(scheduler.state(job.name), scheduler.candidates)
         return [], Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing), away)

@@ -33,13 +33,14 @@ class Run:
     """The executions of one run. `group` identifies the run within its job."""
 
     __slots__ = (
-        "_size", "archived", "concurrency_group", "dependents", "env", "executions", "external", "group", "job",
-        "origin", "reports_sent",
+        "_size", "archived", "concurrency_group", "dependents", "env", "executions", "external", "first", "group",
+        "job", "origin", "reports_sent",
     )  # fmt: skip
 
     def __init__(self, executions: Iterable[Execution], dependents: tuple[str, ...] = ()) -> None:
         self.executions: dict[ExecutionKey, Execution] = {execution.key: execution for execution in executions}
-        first = self.first
+        self.first = first = next(iter(self.executions.values()))
+        """The first execution, for the fields that all executions of a run share."""
         self.job = first.job
         self.group = first.group
         self.env = first.env
@@ -54,11 +55,6 @@ class Run:
         """Executions whose result is in the history."""
         self.reports_sent = _NO_KEYS
         """Executions whose reports were delivered or given up."""
-
-    @property
-    def first(self) -> Execution:
-        """The first execution, for the fields that all executions of a run share."""
-        return next(iter(self.executions.values()))
 
     @property
     def record(self) -> RunRecord:
@@ -89,8 +85,7 @@ class Run:
     @property
     def placeholder(self) -> Execution | None:
         """The record that stands for the run while it is queued; None once it has started or been given up."""
-        first = self.first
-        return first if first.is_waiting else None
+        return self.first if self.first.is_waiting else None
 
     @property
     def is_complete(self) -> bool:
@@ -103,7 +98,7 @@ class Run:
     @property
     def may_have_run(self) -> bool:
         """Whether any execution was neither skipped nor missed."""
-        return any(execution.state.may_have_run for execution in self.executions.values())
+        return self.first.state.may_have_run or any(each.state.may_have_run for each in self.executions.values())
 
     @property
     def is_user_triggered(self) -> bool:
@@ -157,12 +152,14 @@ class Run:
             self._size -= _size(old)
         self._size += _size(execution)
         self.executions[key] = execution
+        self.first = next(iter(self.executions.values()))
         self.archived.discard(key)
         if key in self.reports_sent and (old is None or old.without_details != execution.without_details):
             self.reports_sent -= {key}
 
     def remove(self, key: ExecutionKey) -> None:
         self._size -= _size(self.executions.pop(key))
+        self.first = next(iter(self.executions.values()), self.first)
         self.archived.discard(key)
         self.reports_sent -= {key}
 

@@ -126,15 +126,17 @@ class ReportTask(TermTask):
         """Queue a report once its output is stored. Return false if none is needed, or if it has been sent."""
         run = self._scheduler.runs.get((execution.job, execution.group))
         job = self._scheduler.job_of(execution)
-        if run is None or job is None or not execution.state.may_have_run or execution.key in run.reports_sent:
-            return False
-        if self._scheduler.is_from_trial_restore(execution.fire) or execution.is_recalled:
+        if run is None or job is None:
             return False
         receivers = tuple(end_report_receivers(settings, job))
         # Only the last attempt is reported, but the processors run for every attempt.
         if receivers and run.was_retried(execution):
             receivers = ()
         if not (job.processors or receivers or job.notify.output):
+            return False
+        if not execution.state.may_have_run or execution.key in run.reports_sent:
+            return False
+        if self._scheduler.is_from_trial_restore(execution.fire) or execution.is_recalled:
             return False
         old = self._in_progress.get(execution.key)
         self._in_progress[execution.key] = execution

@@ -17,7 +17,7 @@ from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
 from dkronpy.core.model.references import Reference, find_references, may_have_references
-from dkronpy.core.model.runs.execution import Execution, execution_id
+from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.model.shared_values import with_shared_values
 from dkronpy.core.options import executors
 from dkronpy.core.planner.state.rename import Rename, RenameStage
@@ -207,8 +207,8 @@ class MirrorTables:
             key = self.keys.kinds[name].key
             for id, record in table.items():
                 table[id] = msgspec.structs.replace(record, revision=revision_of(key(id)))
-        for (job, _), run in self.run_records.items():
-            self._set_executions(job, run, run)
+        for (job, group), run in self.run_records.items():
+            self._set_executions(job, str(group), run, run)
         for (job, id), link in self.table(self.keys.link).items():
             self.links[job][id] = link
 
@@ -221,7 +221,7 @@ class MirrorTables:
         match kind_name:
             case "runs":
                 run = None if record is None else Versioned(record, event.revision)
-                return self._set_executions(name, _replace(self.run_records, (name, int(rest)), run), run)
+                return self._set_executions(name, rest, _replace(self.run_records, (name, int(rest)), run), run)
             case "states":
                 return self._set_state(name, record, event.revision)
             case "jobs":
@@ -316,7 +316,7 @@ class MirrorTables:
             self.unadopted[name] = None
 
     def _set_executions(
-        self, job: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None
+        self, job: str, run_id: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None
     ) -> list[RecordChange]:
         """Replace the executions of one run. Return a change for each execution that differs."""
         executions = self.executions.setdefault(job, {})
@@ -330,9 +330,9 @@ class MirrorTables:
                 key = execution.key
                 executions[key] = Versioned(execution, after.revision)
                 if (was := old.pop(key, None)) != execution:
-                    changes.append(RecordChange("runs", job, execution_id(*key[1:]), was, execution))
-        for key, was in old.items():
-            changes.append(RecordChange("runs", job, execution_id(*key[1:]), was, None))
+                    changes.append(RecordChange("runs", job, run_id, was, execution))
+        if old:
+            changes += [RecordChange("runs", job, run_id, was, None) for was in old.values()]
         if not executions:
             del self.executions[job]
         return changes

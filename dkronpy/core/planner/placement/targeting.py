@@ -74,10 +74,15 @@ class MatchingNodes:
         """The absent nodes, as messages name them."""
         return [f"{name} ({remark})" if remark else name for name, remark in self.absent]
 
+    @cached_property
+    def has_choice(self) -> bool:
+        """Whether a run can start, and only needs some of the nodes."""
+        return bool(self.in_session) and self.limit < len(self.alive)
+
     def pick(self, rng: random.Random, deprioritized: Collection[str] = ()) -> list[str]:
         """Return the nodes for a run: all that are alive, or as many random ones as the tags ask for, preferably
         connected and not `deprioritized`. The list is empty if no matching node is connected."""
-        if not self.in_session or self.limit >= len(self.alive):
+        if not self.has_choice:
             return list(self.alive) if self.in_session else []
         best = [name for name in self.in_session if name not in deprioritized] if deprioritized else self.in_session
         if self.limit == 1:
