@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import functools
 import json
 import os
@@ -11,8 +12,8 @@ import shutil
 import signal
 import subprocess
 import threading
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Generator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
@@ -37,6 +38,10 @@ _MARKER_VARIABLE: Final = "DKRON_OWN_ETCD"
 """An environment variable that distinguishes an etcd that an agent has started from any other process."""
 _VERSION_VARIABLE: Final = "DKRON_ETCD_VERSION"
 """The variable that tells the next agent which version it adopts."""
+TIMER_SLACK_NS: Final = 1_000_000
+"""How late the kernel may end etcd's sleeps. After each message or tick, Go's runtime sleeps for 20 µs again and again
+until the work is done, which would otherwise cause half of an idle etcd's wake-ups."""
+_PR_SET_TIMERSLACK: Final = 29
 
 # ---- The program.
 
@@ -103,6 +108,17 @@ def _inherited_environment() -> dict[str, str]:
     return {name: os.environ[name] for name in ("PATH", "GOMAXPROCS", "ETCD_UNSUPPORTED_ARCH") if name in os.environ}
 
 
+@contextmanager
+def _timer_slack_for_children() -> Generator[None]:
+    """Let the processes that start in the block inherit `TIMER_SLACK_NS`, if the system allows that."""
+    prctl = ctypes.CDLL(None).prctl
+    prctl(_PR_SET_TIMERSLACK, ctypes.c_ulong(TIMER_SLACK_NS))
+    try:
+        yield
+    finally:
+        prctl(_PR_SET_TIMERSLACK, ctypes.c_ulong(0))  # 0 restores the thread's default
+
+
 # ---- The process.
 
 
@@ -156,7 +172,8 @@ class EtcdProcess:
 
     def start(self, program: EtcdProgram, options: Mapping[str, str]) -> None:
         environment = {**_inherited_environment(), **options, _MARKER_VARIABLE: "1", _VERSION_VARIABLE: program.version}
-        with open(os.open(self.log_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as output:
+        log_descriptor = os.open(self.log_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+        with open(log_descriptor, "ab") as output, _timer_slack_for_children():
             process = subprocess.Popen(
                 [program.path],
                 cwd=self._directory,
