@@ -26,6 +26,7 @@ from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.backoff import Backoff
+from dkronpy.util.periodic import aligned_delay
 
 log = logging.getLogger(__name__)
 
@@ -50,7 +51,7 @@ class ExecutorSync:
     async def run(self) -> None:
         while True:
             for _ in range(SYNCS_PER_CLEANUP):
-                await asyncio.sleep(EXECUTOR_SYNC_INTERVAL_SECONDS)
+                await asyncio.sleep(aligned_delay(EXECUTOR_SYNC_INTERVAL_SECONDS))
                 new = find_new_descriptions(self._stored, self._executors_by_node, self._members())
                 await self._write({description.name: description for description in new})
             used = {job.executor for job in self._mirror.definitions.values()} if self._stored else set[str]()

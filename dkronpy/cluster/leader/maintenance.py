@@ -22,10 +22,10 @@ from dkronpy.core.planner.step import Inbox
 from dkronpy.core.values.units import HOUR, UNLIMITED_AGE_OR_SIZE, DurationNs, TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.storage.history.contract import AuditLog, History, HistoryError, OutputLimit, RetentionPolicy
+from dkronpy.storage.history.contract import AuditLog, AuditQuery, History, HistoryError, OutputLimit, RetentionPolicy
 from dkronpy.storage.store.contract import Delete, Guard, Store, StoreConflictError, StoreError
 from dkronpy.util.logs import FirstFailureLogger
-from dkronpy.util.periodic import run_periodically
+from dkronpy.util.periodic import aligned_delay, run_periodically
 from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
@@ -68,7 +68,7 @@ async def prune_history(history: History, settings: Settings, jobs: JobTable, is
         except HistoryError as error:
             has_more = False
             failures.failed("can't delete old history, trying again: %s", error)
-        await asyncio.sleep(PRUNE_BATCH_DELAY_SECONDS if has_more else PRUNE_INTERVAL_SECONDS)
+        await asyncio.sleep(PRUNE_BATCH_DELAY_SECONDS if has_more else aligned_delay(PRUNE_INTERVAL_SECONDS))
 
 
 def default_retention(settings: Settings) -> RetentionPolicy:
@@ -166,7 +166,8 @@ class AuditArchiver:
         await self._copy(self._audit_log)
         old = sorted(events)[:-ARCHIVED_EVENTS_IN_STORE]
         await self._delete_from_store([id for id in old if self._copied.get(id) == events[id].revision])
-        if cutoff_id:
+        # A replicated history would send even a deletion of nothing through the store to all servers.
+        if cutoff_id and await self._audit_log.list_newest(AuditQuery(before=cutoff_id), 1):
             await self._audit_log.prune(cutoff_id)
 
     async def _copy(self, audit_log: AuditLog) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from dkronpy.cluster.leader import maintenance
@@ -54,6 +56,15 @@ async def test_old_acts_leave_the_history() -> None:
         assert len(acts.held) == 2
         await keeper.archive_once(NOW + DAY + 1)
         assert [act.name for _, act in await acts.list_newest(AuditQuery(), 10)] == ["b"]
+
+
+async def test_the_history_gets_no_deletion_while_nothing_has_expired() -> None:
+    async with server(MemoryData()) as (store, mirror, _):
+        await ControlWriter(store, mirror, lambda: NOW).drain("a", by="me")
+        acts = MemoryActs()
+        acts.prune = AsyncMock()
+        await AuditArchiver(store, mirror, acts, DAY).archive_once(NOW + DAY)
+        acts.prune.assert_not_called()
 
 
 async def test_without_another_place_the_store_keeps_the_newest() -> None:
