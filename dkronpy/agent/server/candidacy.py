@@ -73,13 +73,15 @@ class Candidacy:
 
     def _new_election(self) -> Election:
         context = self._context
-        keys = context.gossip.keys
-        connections = ElectionConnections(
-            context.dialer, self._name, keys, lambda peer, up: self.leadership.connection_changed(peer, up)
-        )
+        connections = ElectionConnections(context.dialer, self._name, context.gossip.keys, self._on_connection_change)
         voters = self._voters()
         expected = context.settings().bootstrap_expect if voters is None else len(voters)
         return Election(self._name, connections, self.servers, expected)
+
+    def _on_connection_change(self, peer: str, up: bool) -> None:
+        self.leadership.connection_changed(peer, up)
+        if self._replication is not None:  # Gossip takes seconds to notice that a server is gone.
+            self._replication.context.note_activity()
 
     def restart(self) -> None:
         """Drop the lead, as a crash would, and take part again."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from itertools import compress
+from itertools import compress, count
 from typing import Final
 
 from dkronpy.cluster.replication import diagnostics, rules
@@ -27,6 +27,9 @@ MAX_STALL_SECONDS: Final = 15.0
 """How long a member with a small store may make no progress."""
 MAX_ELECTION_SECONDS: Final = 20.0
 """How long members with a small store may take to elect a leader."""
+IDLE_ROUNDS_PER_COMPARISON: Final = 10
+"""In the other rounds, an idle member only measures its lag. Records diverge when members restart with older disks, and
+the store is not idle after that."""
 _MAX_COUNTED_GAP_SECONDS: Final = 3 * POLL_INTERVAL_SECONDS
 """A longer gap between two checks means that the machine was frozen, and could not make progress."""
 
@@ -49,19 +52,28 @@ async def compare_with_peers(context: ReplicationContext) -> None:
 
 
 async def compare_periodically(context: ReplicationContext) -> None:
+    rounds = count(1)
+
     async def attempt() -> None:
+        is_due = not context.is_idle or next(rounds) % IDLE_ROUNDS_PER_COMPARISON == 0
         try:
-            await compare_with_peers(context)
+            await (compare_with_peers if is_due else _catch_up)(context)
         except StoreUnavailableError as error:  # The member's lag grows meanwhile, which the health check reports.
             log.debug("can't compare etcd with the other members: %s", error)
 
     await run_periodically(attempt, COMPARISON_INTERVAL_SECONDS, wait_first=True, only_if=lambda: context.has_quorum)
 
 
-async def _find_differing_peers(context: ReplicationContext) -> set[str]:
+async def _catch_up(context: ReplicationContext) -> int:
+    """Wait until this member is up to date, and return its revision."""
     started_at = time.monotonic()
     revision = await context.etcd.client.linearizable_revision()
     context.caught_up_at = started_at
+    return revision
+
+
+async def _find_differing_peers(context: ReplicationContext) -> set[str]:
+    revision = await _catch_up(context)
     own = await compute_fingerprint(context, revision)
 
     async def differs(name: str) -> bool:

@@ -37,6 +37,10 @@ POLL_INTERVAL_SECONDS: Final = 1.0
 """The interval at which a server checks its etcd and the other servers."""
 FAST_POLL_INTERVAL_SECONDS: Final = 0.1
 """The interval while a server joins, or waits for a quorum."""
+IDLE_POLL_INTERVAL_SECONDS: Final = 5.0
+"""The interval while the store is idle."""
+QUIET_SECONDS_UNTIL_IDLE: Final = 10.0
+"""This is long enough for several comparisons of the members' records after each disturbance."""
 MAX_MEMBER_WAIT_SECONDS: Final = 60.0
 """How long maintenance waits for an absent member before it proceeds anyway."""
 _PROBLEM_LOG_DELAY_SECONDS: Final = 2.0
@@ -74,6 +78,7 @@ class ReplicationContext:
         self.settings = settings
         self.name = settings.node_name
         self.nodes = nodes
+        self.keys = keys
         self.now = now
         self.directory = DataDirectory(settings.data_dir)
         self.store = MovableStore()
@@ -96,6 +101,8 @@ class ReplicationContext:
         """Why this server can't use its store."""
         self.warnings: dict[str, str] = {}
         """What else is wrong, by subject."""
+        self.quiet_seconds = 0.0
+        """For how long all members have been sound and nothing has happened. The member's supervisor counts this."""
         self._started = time.time_ns()
         self._woken = asyncio.Event()
         self._local_maintenance_lock = asyncio.Lock()
@@ -172,6 +179,11 @@ class ReplicationContext:
         return self.etcd_state is not None and self.etcd_state.quorum
 
     @property
+    def is_idle(self) -> bool:
+        """Whether the store has been quiet for so long that the members need to be checked less often."""
+        return self.quiet_seconds >= QUIET_SECONDS_UNTIL_IDLE
+
+    @property
     def peers(self) -> list[PeerStatus]:
         """The other members of this etcd cluster that answered the last probe."""
         return rules.find_peers(self.membership, self.probe.others)
@@ -236,8 +248,13 @@ class ReplicationContext:
             log.warning("%s", warning)
         self.warnings[subject] = warning
 
+    def note_activity(self) -> None:
+        """Return to the usual intervals if the store is idle."""
+        self.quiet_seconds = 0.0
+
     def wake(self) -> None:
         """End the current or the next `sleep` early."""
+        self.note_activity()
         self._woken.set()
 
     async def sleep(self, seconds: float) -> None:
@@ -251,6 +268,7 @@ class ReplicationContext:
         The lock can't live in etcd, which accepts no writes when it is full. Instead, a member sets a flag in its
         status, and then checks that no peer has set the flag too."""
         async with self._local_maintenance_lock:
+            self.note_activity()
             deadline = time.monotonic() + MAX_MEMBER_WAIT_SECONDS
             try:
                 while True:

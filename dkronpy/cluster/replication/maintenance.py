@@ -7,7 +7,6 @@ import logging
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable
-from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -15,6 +14,7 @@ from msgspec.structs import replace
 from dkronpy.cluster.replication import rules
 from dkronpy.cluster.replication.context import (
     FAST_POLL_INTERVAL_SECONDS,
+    IDLE_POLL_INTERVAL_SECONDS,
     MAX_MEMBER_WAIT_SECONDS,
     POLL_INTERVAL_SECONDS,
     ReplicationContext,
@@ -25,7 +25,7 @@ from dkronpy.cluster.replication.membership_manager import MembershipManager
 from dkronpy.cluster.replication.snapshots import write_store
 from dkronpy.core.values.units import HOUR
 from dkronpy.storage.store.contract import StoreError
-from dkronpy.util.periodic import run_periodically
+from dkronpy.util.periodic import aligned_delay
 from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
@@ -60,19 +60,29 @@ class EtcdMaintenance:
         }
         async with asyncio.TaskGroup() as group:
             for description, task in tasks.items():
-                attempt = partial(self._attempt, description, task)
-                repetition = run_periodically(attempt, POLL_INTERVAL_SECONDS, wait_first=True)
-                start_critical_task(group, repetition, description)
+                start_critical_task(group, self._repeat(description, task), description)
 
-    async def _attempt(self, description: str, task: Callable[[rules.EtcdState], Awaitable[None]]) -> None:
-        if self._context.etcd_state is not None and self._context.etcd_state.quorum:
+    async def _repeat(self, description: str, task: Callable[[rules.EtcdState], Awaitable[None]]) -> None:
+        state = None
+        while True:
+            await asyncio.sleep(aligned_delay(POLL_INTERVAL_SECONDS))
+            previous, state = state, self._context.etcd_state
+            awaits_poll = self._context.is_idle and state is previous
+            if state is None or not state.quorum or awaits_poll:
+                continue
             try:
-                await task(self._context.etcd_state)
+                await task(state)
             except (StoreError, ReplicationError, OSError) as error:
                 self._context.set_warning(description, f"can't {description}: {error}")
                 await asyncio.sleep(RETRY_DELAY_SECONDS)
             else:
                 self._context.set_warning(description, "")
+
+    async def _let_followers_queue(self, state: rules.EtcdState) -> None:
+        """On etcd's leader, wait until the followers have noticed the same need and have queued for the lock."""
+        if state.leads:
+            interval = IDLE_POLL_INTERVAL_SECONDS if self._context.is_idle else POLL_INTERVAL_SECONDS
+            await asyncio.sleep(interval + POLL_INTERVAL_SECONDS)
 
     async def _compact(self, state: rules.EtcdState) -> None:
         now = time.monotonic()
@@ -88,8 +98,7 @@ class EtcdMaintenance:
         context = self._context
         if not rules.is_fragmented(state, self._quota):
             return
-        if state.leads:
-            await asyncio.sleep(2 * POLL_INTERVAL_SECONDS)  # Let the followers queue for the lock first.
+        await self._let_followers_queue(state)
         async with context.maintenance_lock():
             state = await context.etcd.client.fetch_state()  # etcd may have filled up or become the leader.
             if state.leads and rules.should_peers_defragment_first(state, context.peers, self._quota):
@@ -135,8 +144,7 @@ class EtcdMaintenance:
 
     async def _restart(self, state: rules.EtcdState) -> None:
         context = self._context
-        if state.leads:
-            await asyncio.sleep(2 * POLL_INTERVAL_SECONDS)  # Let the followers queue for the lock first.
+        await self._let_followers_queue(state)
         async with context.maintenance_lock():
             if not await self._is_restart_due():  # the member before this one may not have come back
                 return

@@ -1,6 +1,8 @@
 """Supervises a server's etcd: restarts the process, and notices when the server has to rejoin with a fresh copy.
 
-`server.py` runs the supervisor for as long as the server is a member of etcd."""
+`server.py` runs the supervisor for as long as the server is a member of etcd. Polling is a third of an idle
+server's work, so the supervisor also decides when the store is *idle*: all members are sound, and hardly anything but
+the leader's lease is written. The other tasks of this package then slow down with it."""
 
 from __future__ import annotations
 
@@ -14,13 +16,19 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.cluster.replication import consistency, diagnostics, peer_probe, rules
-from dkronpy.cluster.replication.context import FAST_POLL_INTERVAL_SECONDS, POLL_INTERVAL_SECONDS, ReplicationContext
+from dkronpy.cluster.replication.context import (
+    FAST_POLL_INTERVAL_SECONDS,
+    IDLE_POLL_INTERVAL_SECONDS,
+    POLL_INTERVAL_SECONDS,
+    ReplicationContext,
+)
 from dkronpy.cluster.replication.data_directory import ReplicationError
 from dkronpy.cluster.replication.etcd.process import MEMBER_MISMATCH_MESSAGE, MEMBER_REMOVED_MESSAGE
 from dkronpy.cluster.replication.maintenance import EtcdMaintenance
 from dkronpy.cluster.replication.membership_manager import MembershipManager
 from dkronpy.cluster.replication.redirection import Redirection
 from dkronpy.cluster.replication.snapshots import read_progress_from_disk
+from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import Store, StoreUnavailableError
 from dkronpy.util.tasks import start_critical_task
@@ -38,6 +46,10 @@ MAX_HEALTHY_LAG_SECONDS: Final = 20.0
 _FAST_POLL_PERIOD_SECONDS: Final = 10.0
 """How long a server polls faster after it has lost its store."""
 _MAX_RESTART_DELAY_SECONDS: Final = 10.0
+_MAX_IDLE_COMMITS_PER_POLL: Final = 3
+"""An idle leader renews its lease once per interval, at times twice, and occasionally moves its cursor."""
+_MAX_IDLE_SILENCE_SECONDS: Final = 1.25
+"""A longer time without a commit means that a renewal of the lease is missing."""
 
 
 @dataclass(eq=False, repr=False)
@@ -70,9 +82,7 @@ class MemberSupervisor:
                 maintaining = start_critical_task(group, maintenance.run(), "the maintenance of etcd")
                 comparing = start_critical_task(group, comparison, "the comparison of the members")
                 while (reason := await self._step()) is None:
-                    has_store = context.has_quorum and context.store.has_backend
-                    waiting = not has_store and time.monotonic() - self._last_quorum_at < _FAST_POLL_PERIOD_SECONDS
-                    await context.sleep(FAST_POLL_INTERVAL_SECONDS if waiting else POLL_INTERVAL_SECONDS)
+                    await self._wait_for_next_step()
                 maintaining.cancel()
                 comparing.cancel()
         finally:
@@ -80,8 +90,37 @@ class MemberSupervisor:
             context.progress_on_disk = None
             context.differing_peers = ()
             context.is_deadlocked = False
+            context.note_activity()
             await self._redirection.proxy.close()
         return reason
+
+    async def _wait_for_next_step(self) -> None:
+        context = self._context
+        has_store = context.has_quorum and context.store.has_backend
+        if has_store and not context.probe.unresponsive and rules.are_all_sound(context.me, context.probe.others):
+            await self._wait_while_idle()
+            return
+        context.note_activity()
+        waiting = not has_store and time.monotonic() - self._last_quorum_at < _FAST_POLL_PERIOD_SECONDS
+        await context.sleep(FAST_POLL_INTERVAL_SECONDS if waiting else POLL_INTERVAL_SECONDS)
+
+    async def _wait_while_idle(self) -> None:
+        """Wait for the usual interval, or longer if the store is idle. The leader's renewals of its lease then replace
+        the polls: they only reach the mirror while this server's etcd works and has a quorum."""
+        context = self._context
+        mirror = context.mirror
+        before = mirror.epoch, context.keys()
+        for _ in range(round(IDLE_POLL_INTERVAL_SECONDS / POLL_INTERVAL_SECONDS)):
+            revision = mirror.revision
+            context.quiet_seconds += POLL_INTERVAL_SECONDS
+            await context.sleep(POLL_INTERVAL_SECONDS)
+            is_silent = abs(time.time_ns() - mirror.last_change) / SECOND > _MAX_IDLE_SILENCE_SECONDS
+            is_busy = mirror.revision - revision > _MAX_IDLE_COMMITS_PER_POLL
+            if is_silent or is_busy or (mirror.epoch, context.keys()) != before:
+                context.note_activity()
+            if not context.is_idle:
+                return
+            self._last_quorum_at = time.monotonic()
 
     async def _step(self) -> str | None:
         context = self._context

@@ -38,7 +38,7 @@ async def probe_absent_members(context: ReplicationContext, gossip: Gossip) -> N
         unconnected = {other.gossip for other in servers if other.name not in alive or context.name not in other.sees}
         await _join_addresses(gossip, [GossipAddress(*address) for address in unconnected if address is not None])
 
-    await run_periodically(probe, PROBE_INTERVAL_SECONDS)
+    await run_periodically(probe, PROBE_INTERVAL_SECONDS, only_if=lambda: not context.is_idle)
 
 
 async def contact_seeds_periodically(context: ReplicationContext, gossip: Gossip) -> None:

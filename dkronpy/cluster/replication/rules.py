@@ -310,6 +310,20 @@ def is_left_behind(me: PeerStatus, others: Sequence[PeerStatus], membership: Mem
     return me not in in_sync and not restarting and has_quorum_without(me.name, membership, in_sync)
 
 
+def are_all_sound(me: PeerStatus, others: Sequence[PeerStatus]) -> bool:
+    """Return whether the servers are exactly the voters of one etcd, and none of them has or needs anything special.
+    A server of release 0.3.0 never counts as sound, because it reports too little."""
+    servers = [me, *others]
+    names = {server.name for server in servers}
+
+    def is_sound(server: PeerStatus) -> bool:
+        belongs = server.era == me.era and names == {*server.voters} == server.seats.keys()
+        works = server.has_quorum and server.serving and server.lag < _MAX_IN_SYNC_LAG_SECONDS
+        return belongs and works and not (server.problem or server.differs or server.wants_turn)
+
+    return all(map(is_sound, servers)) and all(me.name in other.sees for other in others)
+
+
 # ---- Quorum arithmetic, and the order of maintenance.
 
 

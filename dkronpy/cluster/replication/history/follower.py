@@ -23,6 +23,8 @@ from dkronpy.util.periodic import run_periodically
 log = logging.getLogger(__name__)
 
 CHECKPOINT_INTERVAL_SECONDS = 1.0
+IDLE_ROUNDS_PER_DAMAGE_CHECK = 5
+"""A file to which nothing is written is checked less often, because each check needs another thread."""
 MAX_LAG_SECONDS = 30.0
 """How long a file may stay behind its peers' files and still count as up to date."""
 FIRST_RETRY_SECONDS = 0.1
@@ -50,6 +52,8 @@ class LogFollower:
         self._backing_off = False
         self._follows = False
         self._resync = ReplicaResync(self.log, self._file, self._peer_addresses, self._report_progress)
+        self._checked_position: LogPosition | None = None
+        self._idle_rounds = 0
         self._next_repair = 0.0
         self._repair_backoff = Backoff(FIRST_REPAIR_RETRY_SECONDS, MAX_REPAIR_RETRY_SECONDS)
         self._repair_error = ""
@@ -193,7 +197,11 @@ class LogFollower:
         position = self._position or START_POSITION
         if late and any(checkpoint > position for checkpoint in self.log.checkpoints.values()):
             self._up_to_date.clear()
-        await self._look_for_damage()
+        is_idle = self._position == self._checked_position and self.error is None and not self._file.damage
+        self._checked_position = self._position
+        self._idle_rounds = self._idle_rounds + 1 if is_idle else 0
+        if self._idle_rounds % IDLE_ROUNDS_PER_DAMAGE_CHECK == 0:
+            await self._look_for_damage()
         try:
             await self._update_checkpoint()
             await self.log.trim({self._name, *self._peer_addresses()})

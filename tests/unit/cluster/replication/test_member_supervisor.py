@@ -34,6 +34,7 @@ def joining(complaint: str) -> member_supervisor.MemberSupervisor:
         has_quorum=False,
         probe_all_servers=nothing,
         sleep=nothing,
+        note_activity=lambda: None,
         set_problem=lambda _: None,
         etcd_error="",
         caught_up_at=0.0,
