@@ -29,7 +29,7 @@ from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.storage.catalog.writing import guard_unchanged
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Guard, Put, Store, StoreConflictError, StoreError
-from dkronpy.util.tasks import TaskEndedError, flatten_exceptions, start_critical_task, wait_for_event
+from dkronpy.util.tasks import TaskEndedError, flatten_exceptions, start_critical_task
 
 log = logging.getLogger(__name__)
 
@@ -208,10 +208,13 @@ class Leadership:
         await self._shared.wait()
         election = self._election
         assert election is not None, "a shared store has an election"
-
+        loop = asyncio.get_running_loop()
         while True:
             election.tick_wanted.clear()
-            await wait_for_event(election.tick_wanted, self._tick(election, group))
+            # A timeout would cost more than the tick, because it cancels the task.
+            timer = loop.call_later(self._tick(election, group), election.tick_wanted.set)
+            await election.tick_wanted.wait()
+            timer.cancel()
 
     def _tick(self, election: Election, group: asyncio.TaskGroup) -> float:
         """Let the election act, and decide whether to claim. Return the seconds until the next tick."""

@@ -161,8 +161,11 @@ class Raft:
 
     def tick(self) -> None:
         """Act on the time that has passed. Call this every `TICK_INTERVAL_SECONDS`, or as `plan_rest` says."""
-        in_grace = self._update_freeze_grace(time.monotonic())
-        if self.is_elected or (self.eligible and not in_grace):
+        now = time.monotonic()
+        in_grace = self._update_freeze_grace(now)
+        # A follower's tick can only begin an election, and none is due while the leader is heard.
+        is_led = self.leader is not None and now - self._leader_heard_at < HEARTBEAT_SECONDS
+        if self.is_elected or (self.eligible and not in_grace and not is_led):
             self._raft.doTick(0)
         if self.is_elected and not self.eligible:
             self.hand_over()
