@@ -106,10 +106,12 @@ class Timer:
 
 
 class GossipContext:
-    """Holds the current monotonic time, the timers, a random generator and the pending effects."""
+    """Holds the current monotonic time, the timers, a random generator and the pending effects. `align` may change
+    the time until the next probe, so that the process wakes up for it and for other work at once."""
 
-    def __init__(self, rng: random.Random) -> None:
+    def __init__(self, rng: random.Random, align: Callable[[DurationNs], DurationNs] = lambda delay: delay) -> None:
         self.rng = rng
+        self.align = align
         self.now = 0
         self._timers: list[Timer] = []
         self._timer_numbers = itertools.count()

@@ -28,6 +28,7 @@ from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.values.units import SECOND
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.sockets import address_family
+from dkronpy.util.periodic import aligned_delay
 from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
@@ -132,6 +133,7 @@ class Gossip:
                 tags=settings.tags,
                 keyring=self._keyring,
                 clocks=self._saved.clocks,
+                align=lambda delay: round(aligned_delay(delay / SECOND) * SECOND),
             )
         except TagsError as error:
             sockets.close()

@@ -25,11 +25,13 @@ from dkronpy.cluster.gossip.swim.nodes import MEMBERLIST_PROTOCOL_VERSIONS, Swim
 from dkronpy.cluster.gossip.swim.sender import BroadcastQueue, retransmit_count
 from dkronpy.cluster.gossip.swim.swim import Swim
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.values.units import DurationNs
+from dkronpy.core.values.units import SECOND, DurationNs
 
 SERF_PROTOCOL_VERSIONS: Final = (2, 5, 4)
 """Minimum, maximum and current version of serf's protocol. The current one is 4, as in Dkron."""
 MAX_EVENT_BYTES: Final = 512
+COORDINATE_INTERVAL_NS: Final = 10 * SECOND
+"""The least time between updates of the coordinate. Only serf's tools use it, and an update costs more than a probe."""
 _MAX_QUEUED_BROADCASTS: Final = 4096
 """The most waiting broadcasts of each kind."""
 _USER_PREFIX: Final = bytes((MessageType.USER,))
@@ -57,9 +59,10 @@ class Serf:
         tags: Mapping[str, str],
         keyring: GossipKeyring | None = None,
         clocks: LamportTimes = LamportTimes(),  # noqa: B008
+        align: Callable[[DurationNs], DurationNs] = lambda delay: delay,
     ) -> None:
         """Raises TagsError if the tags are too large."""
-        context = GossipContext(rng)
+        context = GossipContext(rng, align)
         self.profile = profile
         self._context = context
         self.set_time = context.set_time
@@ -73,6 +76,7 @@ class Serf:
         self._events = BroadcastQueue()
         self._recent = RecentItems[PastEvent](clocks.event)
         self._coordinate = LocalCoordinate(rng)
+        self._next_observation = 0
         self._swim = Swim(
             context,
             profile,
@@ -276,7 +280,9 @@ class Serf:
         self._conflicts.on_conflict(node, address)
 
     def on_ping_answer(self, node: SwimNode, round_trip: DurationNs, payload: bytes) -> None:
-        self._coordinate.observe(node.name, round_trip, payload)
+        if self._context.now >= self._next_observation:
+            self._next_observation = self._context.now + COORDINATE_INTERVAL_NS
+            self._coordinate.observe(node.name, round_trip, payload)
 
     def ack_payload(self) -> bytes:
         return self._coordinate.payload()

@@ -84,6 +84,7 @@ class Prober:
 
     def __post_init__(self) -> None:
         self._probe: _Probe | None = None
+        self._next_probe_at = 0
         self._relayed: dict[int, _Relayed] = {}
         self._checks: dict[int, Callable[[], None]] = {}
         """Callbacks for answers, by sequence number."""
@@ -102,8 +103,9 @@ class Prober:
             keep=lambda node: not node.is_gone or node.state_changed_at >= cutoff,
         )
         if node is None:
-            self._context.call_later(self._profile.probe_interval, self._probe_next)
+            self._context.call_later(self._context.align(self._profile.probe_interval), self._probe_next)
             return
+        self._next_probe_at = self._context.now + self._context.align(self._profile.probe_interval)
         ping = self._make_ping(node.name)
         timer = self._context.call_later(self._profile.probe_timeout, self._probe_indirectly)
         interval = self._awareness.scaled(self._profile.probe_interval)
@@ -171,8 +173,7 @@ class Prober:
     def _finish(self, probe: _Probe) -> None:
         probe.timer.cancel()
         self._probe = None
-        delay = probe.sent + self._profile.probe_interval - self._context.now
-        self._context.call_later(max(0, delay), self._probe_next)
+        self._context.call_later(max(0, self._next_probe_at - self._context.now), self._probe_next)
 
     # ---- answers to this node's pings
 

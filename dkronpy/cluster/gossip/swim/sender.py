@@ -196,8 +196,11 @@ class PacketSender:
             if not broadcasts:
                 break
             self._emit(node.address, tuple(broadcasts), node)
-        if self.broadcasts or self._delegate.has_broadcasts():
+        if self._has_broadcasts():
             self._round = self._context.call_later(self._profile.gossip_interval, self._gossip)
+
+    def _has_broadcasts(self) -> bool:
+        return bool(self.broadcasts) or self._delegate.has_broadcasts()
 
     def _wants_broadcasts(self, node: SwimNode) -> bool:
         if node.name == self._me or node.state is NodeState.LEFT:
@@ -207,6 +210,8 @@ class PacketSender:
 
     def _take_broadcasts(self, used: int, count: int) -> list[bytes]:
         """Return up to `count` broadcasts for a datagram that has `used` bytes already."""
+        if not self._has_broadcasts():
+            return []
         limit = self._profile.packet_size - framing.COMPOUND_HEADER_BYTES - framing.CRC_HEADER_BYTES - used
         if self._encrypted():
             limit -= framing.ENCRYPTION_OVERHEAD_BYTES

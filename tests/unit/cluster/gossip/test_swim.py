@@ -655,3 +655,16 @@ def test_a_leaving_node_says_so_and_stays_gone() -> None:
     alone = Lonely()
     alone.swim.leave(lambda: done.append(0))
     assert len(done) == 2
+
+
+def test_probes_begin_when_the_process_wakes_up_anyway() -> None:
+    node = Lonely(peers=3)
+    context = node.context
+    context.align = lambda delay: round((context.now + delay) / SECOND) * SECOND - context.now
+    times = []
+    for _ in range(5):
+        ping = next(message for _, message in node.wait(2 * SECOND, GossipPing) if isinstance(message, GossipPing))
+        times.append(context.now)
+        node.hear(GossipAck(ping.seq_no))
+    assert times[1] % SECOND == 0
+    assert [later - earlier for earlier, later in itertools.pairwise(times[1:])] == [SECOND] * 3
