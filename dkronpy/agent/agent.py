@@ -74,6 +74,8 @@ class Agent:
         self._stop = asyncio.Event()
         self._reload_requested = asyncio.Event()
         self._leaving = False
+        self._known_members: Sequence[Member] = ()
+        self._known_nodes: Sequence[Member] = ()
         try:
             self._certificates = self._load_certificates()
         except BadCertificateError as error:
@@ -116,7 +118,11 @@ class Agent:
 
     def _nodes(self) -> Sequence[Member]:
         """Return the members that run jobs. Other programs that speak Serf's gossip protocol can be members, too."""
-        return [m for m in self._gossip.members() if "dkron_version" in m.tags and "rpc_addr" in m.tags]
+        members = self._gossip.members()
+        if members is not self._known_members:  # A server calls this for each heartbeat.
+            self._known_members = members
+            self._known_nodes = [m for m in members if "dkron_version" in m.tags and "rpc_addr" in m.tags]
+        return self._known_nodes
 
     def _on_members_changed(self) -> None:
         """React to a change of the members. A worker has nothing to do."""
@@ -206,7 +212,8 @@ class Agent:
         return 0
 
     def _list_background_tasks(self) -> list[BackgroundTask]:
-        parts = [self._gossip.run, self._node.run, self._executors.run, self._health.run, self._feed_watchdog]
+        parts = [self._gossip.run, self._node.run, self._executors.run, self._health.run]
+        parts += [self._feed_watchdog] if self._systemd.has_watchdog else []
         parts += [self._reload_when_asked, *self._certificates.background_tasks()]
         return [*parts, *self._diagnostics.background_tasks]
 

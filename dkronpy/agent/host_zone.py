@@ -13,7 +13,7 @@ from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
-CHECK_INTERVAL_SECONDS: Final = 5.0
+CHECK_INTERVAL_SECONDS: Final = 30.0
 
 
 class HostZoneMonitor:

@@ -102,7 +102,7 @@ class SystemdNotifier:
     def __init__(self, environment: MutableMapping[str, str]) -> None:
         """Read systemd's variables, and remove them from the environment so that jobs don't inherit them."""
         self._address = environment.pop("NOTIFY_SOCKET", "")
-        self._has_watchdog = bool(environment.pop("WATCHDOG_USEC", ""))
+        self.has_watchdog = bool(environment.pop("WATCHDOG_USEC", ""))
         environment.pop("WATCHDOG_PID", None)
 
     def notify_ready(self) -> None:
@@ -110,7 +110,7 @@ class SystemdNotifier:
 
     def notify_alive(self) -> None:
         """Keep systemd from restarting the node (`WatchdogSec=`)."""
-        if self._has_watchdog:
+        if self.has_watchdog:
             self._notify("WATCHDOG=1")
 
     def notify_stopping(self) -> None:

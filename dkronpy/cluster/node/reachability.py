@@ -22,7 +22,7 @@ from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.net.sockets import probe_connection
-from dkronpy.util.periodic import run_periodically
+from dkronpy.util.periodic import aligned_delay
 
 log = logging.getLogger(__name__)
 
@@ -162,9 +162,12 @@ class Reachability:
 
     async def run(self) -> None:
         self._gossip.driver.on_request = self._answer
-        await run_periodically(
-            self._run_due_checks, _TICK_SECONDS, wait_first=True, only_if=lambda: not self._is_stopping()
-        )
+        while True:
+            is_done = self.own.latest and not self._due
+            rest = self._round_ends_at - time.monotonic() if is_done else 0.0
+            await asyncio.sleep(aligned_delay(max(rest, _TICK_SECONDS)))
+            if not self._is_stopping():
+                await self._run_due_checks()
 
     def _begin_round(self) -> None:
         driver = self._gossip.driver

@@ -28,7 +28,7 @@ class DsariFeature(Feature):
         super().__init__(host)
         settings = host.settings()
         node = settings.node_name
-        files = TriggerDirectory(settings.trigger_dir)
+        files = TriggerDirectory(settings.trigger_dir, settings.data_dir)
         self._triggers = TriggerWatcher(files, node, host.store, host.mirror, host.catalog.requests, host.now)
         self.tasks = [self._triggers.run]
         self._directory: JobWatcher | None = None

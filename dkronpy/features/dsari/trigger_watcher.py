@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 # ---- File operations. Several servers can share the directory.
 #
 # Files are named `<directory>/<job>/trigger.json`, `.yaml` or `.yml`. A server claims one by renaming it, so only one
-# server succeeds. The new name holds the server's name and a number. All calls block. None follows symbolic links, as
+# server succeeds. The new name holds the server's name and a number. Calls may block. None follows symbolic links, as
 # other users can create files there.
 
 TRIGGER_FILE_NAMES: Final = ("trigger.json", "trigger.yaml", "trigger.yml")
@@ -77,8 +77,14 @@ class _NoJobDirectoryError(FileNotFoundError):
 class TriggerDirectory:
     """A directory of trigger files. All methods can raise OSError."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, data_dir: Path | None = None) -> None:
         self._directory = directory
+        self._is_in_data_dir = directory.parent == data_dir
+
+    def is_known_missing(self) -> bool:
+        """Return whether the data directory lacks this directory, as it does on most servers. The event loop may call
+        this, because it doesn't touch the directory itself, which may be a network drive."""
+        return self._is_in_data_dir and self._directory.name not in os.listdir(self._directory.parent)
 
     def scan(self) -> tuple[list[ClaimedFile], list[UnclaimedFile]]:
         """Return the claimed and the unclaimed files, oldest first."""
@@ -228,7 +234,7 @@ class TriggerWatcher:
         while True:
             self._wake.clear()
             try:
-                if self.mirror.healthy:
+                if self.mirror.healthy and not self.directory.is_known_missing():
                     await self.scan()
                 self.fault = ""
             except (OSError, StoreError) as error:

@@ -403,3 +403,11 @@ async def test_it_scans_regularly_and_when_woken(
     assert not running.done()
     assert sum("the disk is gone" in message for message in caplog.messages) == 1
     running.cancel()
+
+
+def test_only_a_missing_directory_in_the_data_directory_needs_no_scan(tmp_path: Path) -> None:
+    assert not TriggerDirectory(tmp_path / "elsewhere" / "trigger", tmp_path).is_known_missing()
+    directory = TriggerDirectory(tmp_path / "trigger", tmp_path)
+    assert directory.is_known_missing()
+    (tmp_path / "trigger").symlink_to("/a/network/drive")
+    assert not directory.is_known_missing()
