@@ -38,7 +38,7 @@ _MAX_GATHER_SECONDS = 0.004
 """A commit waits for other commits to share its transaction until it reaches either of these two limits."""
 
 _ROWS_PER_STATEMENT = 128  #  SQLite binds at most 32,766 values, and long prepared statements use memory
-_ROWS_PER_LENGTH = 16
+_ROW_COUNT_STEP = 16
 _ROWS_PER_FETCH = 100  # reading this many rows takes well below 1 ms
 _LIST_SQL = """\
 SELECT NULL, NULL, revision FROM meta
@@ -307,7 +307,7 @@ class _WriterThread(threading.Thread):
     def _write_events(self, events: Collection[StoreEvent], newest: int, *, in_place: bool) -> None:
         for chunk in _chunks([event for event in events if event.value is not None]):
             rows = ",".join(["(?,?,?)"] * len(chunk))
-            # The module sqlite3 binds a bytearray at once, but first searches for an adapter of bytes.
+            # sqlite3 binds a bytearray directly, whereas it first looks for an adapter for bytes.
             fields = [field for e in chunk for field in (e.key, bytearray(e.value or b""), e.revision)]
             self._db.execute((_UPDATE_SQL if in_place else _REPLACE_SQL).format(rows), fields)
         for chunk in _chunks([event.key for event in events if event.value is None]):
@@ -321,9 +321,9 @@ def _build_revisions_sql(keys: int) -> str:
 
 
 def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
-    """Split the rows among statements. These have so few different lengths that the connection keeps all of them
-    prepared. Preparing a statement costs a third as much as running it."""
-    whole = len(items) - len(items) % _ROWS_PER_LENGTH
+    """Split the rows among statements. All but the last have a multiple of `_ROW_COUNT_STEP` rows, so there are few
+    different statements, and the connection keeps all of them prepared."""
+    whole = len(items) - len(items) % _ROW_COUNT_STEP
     for start in range(0, whole, _ROWS_PER_STATEMENT):
         yield items[start : min(start + _ROWS_PER_STATEMENT, whole)]
     if whole < len(items):
