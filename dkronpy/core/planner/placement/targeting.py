@@ -76,7 +76,7 @@ class MatchingNodes:
 
     @cached_property
     def has_choice(self) -> bool:
-        """Whether a run can start, and only needs some of the nodes."""
+        """Whether a node is connected, and a run needs fewer nodes than are alive."""
         return bool(self.in_session) and self.limit < len(self.alive)
 
     def pick(self, rng: random.Random, deprioritized: Collection[str] = ()) -> list[str]:
