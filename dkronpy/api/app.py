@@ -57,7 +57,7 @@ RouteFactory = Callable[[ApiContext], Iterable[Resource]]
 
 
 def create_application(
-    services: Services, job_json: JobJsonCache, hooks: Sequence[ApiHooks] = (), factories: Iterable[RouteFactory] = ()
+    services: Services, job_json: JobJsonCache, hooks: Sequence[ApiHooks], factories: Iterable[RouteFactory]
 ) -> web.Application:
     """Build the API of one server: the core's routes with the features' `hooks`, and the routes from their `factories`.
     Turn off the access log of the aiohttp runner, because the paths of signed links are secrets."""

@@ -160,7 +160,6 @@ class LinkRoutes(ContextResource, tag="links"):
 
         200: The trigger is stored.
         410: The link has expired or has been used."""
-        self._catalog.links.check(name, token, self._owners.find_lost_access)
         group = await self._catalog.links.use(name, token, self._owners.find_lost_access)
         id, _, _ = token.partition(".")
         name = self._catalog.links.find_job(name, token)

@@ -82,10 +82,6 @@ class JoinCommandSchema(msgspec.Struct, frozen=True):
     """With `same_machine`: how to start this server again so that other machines can join."""
 
 
-class NoFreePortsError(Exception):
-    """This machine has no free ports for another node."""
-
-
 def nodes_of(cluster: ApiCluster) -> list[Member]:
     """Return the members that run jobs. Other programs can join the gossip, too, but they lack the tag."""
     return [member for member in cluster.members() if "dkron_server" in member.tags]
@@ -104,10 +100,7 @@ class JoiningRoutes(ContextResource, tag="cluster"):
         200: The command line, and what else the node needs."""
         key = await self._find_primary_key()
         nodes = nodes_of(self._cluster)
-        try:
-            command = await asyncio.to_thread(build_join_command, self._settings(), nodes, key, agent=bool(agent))
-        except NoFreePortsError as error:
-            raise HttpError(409, str(error)) from None
+        command = await asyncio.to_thread(build_join_command, self._settings(), nodes, key, agent=bool(agent))
         self._auditor.record(author_of(request), AuditAction.READ, ObjectKind.KEYRING, detail="for a new node")
         return respond(request, command, headers={"Cache-Control": "no-store"})
 
@@ -219,7 +212,7 @@ def build_join_command(
     settings: Settings, nodes: Sequence[Member], key: str, *, agent: bool, with_secrets: bool = False
 ) -> JoinCommandSchema:
     """Return how to start a server, or an `agent`, that joins the `nodes`. `settings` belong to this server, and `key`
-    is the cluster's gossip key in base64, or empty. Raises NoFreePortsError."""
+    is the cluster's gossip key in base64, or empty. Raises HttpError 409."""
     same_machine = settings.advertise_addr.is_loopback
     names = _AGENT_SETTINGS if agent else SETTING_KEYS.keys() - _COMPUTED_SETTINGS - _PER_NODE_SETTINGS
     if settings.history_file:
@@ -356,7 +349,7 @@ def _remote_node_notes(settings: Settings, *, agent: bool) -> Iterator[str]:
 
 
 def _local_node_flags(settings: Settings, nodes: Sequence[Member], *, agent: bool) -> list[str]:
-    """Return flags for a name, ports and a data directory that are free on this machine. Raises NoFreePortsError."""
+    """Return flags for a name, ports and a data directory that are free on this machine. Raises HttpError 409."""
     taken = {node.name for node in nodes}
     for number in range(2, _MAX_LOCAL_NODES):
         name = f"{settings.node_name[:120]}-{number}"
@@ -376,7 +369,7 @@ def _local_node_flags(settings: Settings, nodes: Sequence[Member], *, agent: boo
             arguments += ["--history", f"sqlite:{data_dir / 'history.db'}"]
         return [*arguments, "--http-addr", str(http)]
     problem = f"there are no free ports for another node above those of {settings.node_name}"
-    raise NoFreePortsError(f"{problem}: choose them yourself")
+    raise HttpError(409, f"{problem}: choose them yourself")
 
 
 def _is_free(address: HostPort) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import heapq
 import logging
-from functools import partial
 from typing import Annotated, Final
 
 from aiohttp.web import Request
@@ -27,7 +26,6 @@ from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.util.time_slices import cooperatively
 
@@ -79,7 +77,7 @@ class PauseRoutes(ContextResource, tag="cluster"):
             due = None if schedule is None else exclusions.next_fire(job, schedule, max(pause.since, job.since))
             if fires := [fire for fire in (due, recorded.get(job.name)) if fire is not None and fire <= pause.until]:
                 last = schedule is not None and exclusions.next_fire(job, schedule, pause.until) is None
-                urgent = is_urgent(job, partial(get_job_definition, self._mirror), self._mirror.dependents)
+                urgent = is_urgent(job, self._mirror.definitions.get, self._mirror.dependents)
                 skipped.append(SkippedJobSchema(job.name, format_rfc3339(min(fires)), urgent, last))
         return skipped
 

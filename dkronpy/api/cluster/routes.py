@@ -357,11 +357,10 @@ class SettingsRoutes(ContextResource, tag="cluster"):
         200: The settings, as changed."""
         reject_synonyms(body, ("env", "timezone"))
         spec = parse_settings(body)
-        env = spec.env
         if spec.timezone:
             await self._catalog.zones.choose(spec.timezone, by=author_of(request))
-        if not spec.timezone or ("env" in body and env != self._describe().env):
-            await self._catalog.controls.put_settings(env, by=author_of(request))
+        if not spec.timezone or ("env" in body and spec.env != self._describe().env):
+            await self._catalog.controls.put_settings(spec.env, by=author_of(request))
         return self._describe()
 
     def _describe(self) -> ClusterSettingsSchema:

@@ -125,7 +125,7 @@ def waiting_parent_runs(mirror: Mirror, job: Job, now: TimeNs) -> list[ParentRun
     dependency = job.dependency
     if dependency is None or dependency.needs_only_one_parent:
         return []
-    kinship = Kinship(dependency, lambda name: mirror.jobs[name].value if name in mirror.jobs else None)
+    kinship = Kinship(dependency, mirror.definitions.get)
 
     def counts(run: ParentRun) -> bool:
         common = kinship.common_ancestors(run.job)

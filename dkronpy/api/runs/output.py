@@ -147,12 +147,8 @@ class OutputRoutes(ContextResource, tag="executions"):
                 if change.kind == "renames" or (change.kind == "runs" and (change.new or change.old).key == key):
                     changed.set()
 
-        with self._catalog.feed.follow(key) as changed:
-            unsubscribe = self._mirror.subscribe(listen)
-            try:
-                yield changed
-            finally:
-                unsubscribe()
+        with self._catalog.feed.follow(key) as changed, self._mirror.subscribed(listen):
+            yield changed
 
     @staticmethod
     async def _send(stream: SseStream, offset: int, text: str, next_offset: int) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator
-from functools import partial
 from typing import Annotated
 
 import msgspec
@@ -32,7 +31,6 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.related_runs.reruns import NodeChoice, RerunError, RunSeries, build_rerun, choose_nodes, rerun_command
 from dkronpy.core.schedule.wording import job_time_formatter
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.writing import check_startable
 from dkronpy.util.plain_text import join_names
@@ -113,7 +111,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
         choice = NodeChoice()
         if names or not (spec.nodes == "all" or run.succeeded):
             choice = choose_nodes(job, run.node_results(), names, candidates_of(self._services).for_job(job))
-        job_of = partial(get_job_definition, self._mirror)
+        job_of = self._mirror.definitions.get
         side_runs = await self._read_side_runs(run, find_side_parents(job.name, job_of, self._mirror.dependents))
         record = build_rerun(run, choice.nodes, side_runs, job_of, now=self._now(), by=author_of(request))
         env = self._validate_env(request, job, run, record.env, spec)

@@ -86,9 +86,7 @@ def build_probe_job(injection: FaultInjection, *, disabled: bool) -> Job:
 
 
 def injection_of(job: Job) -> FaultInjection | None:
-    """Return the fault that is stored in a probe job, or None for any other job."""
-    if job.name != DRILL_JOB_NAME:
-        return None
+    """Return the fault that is stored in the probe job, or None if a user's own job has the probe's name."""
     try:
         return msgspec.json.decode(job.metadata.get("drill", ""), type=FaultInjection)
     except msgspec.DecodeError:

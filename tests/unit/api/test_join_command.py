@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.api.cluster.join_command import CommandLineSchema, JoinCommandSchema, NoFreePortsError, build_join_command
+from dkronpy.api.base.responses import HttpError
+from dkronpy.api.cluster.join_command import CommandLineSchema, JoinCommandSchema, build_join_command
 from dkronpy.cluster.config import HostPort, Settings, diff_settings, load
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from tests.support.mentions import Mentions
@@ -148,8 +149,9 @@ def test_each_server_on_the_same_machine_gets_a_place_of_its_own(tmp_path: Path)
 
 
 def test_no_ports_are_left() -> None:
-    with pytest.raises(NoFreePortsError, match="no free ports"):
+    with pytest.raises(HttpError, match="no free ports") as refusal:
         build_join_command(server("--bind-addr=127.0.0.1:65535"), NODES, "", agent=False)
+    assert refusal.value.status == 409
 
 
 def test_the_restart_only_opens_the_server_to_other_machines(tmp_path: Path) -> None:
