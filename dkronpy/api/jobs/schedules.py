@@ -173,7 +173,7 @@ def describe_schedule(job: Job) -> str:
     for text, zone in [(job.schedule, ""), *((entry.schedule, entry.timezone) for entry in job.schedules)]:
         if text:
             words.append(describe(text, job.hash_id or job.name, job.hash, zone))
-    if job.spread:
+    if job.spread and words:  # An external job needs no schedule.
         words[-1] += f"; delayed by a fixed part of {format_duration(job.spread)}, derived from the job's name"
     return "; and ".join(words)
 

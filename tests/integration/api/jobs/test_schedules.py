@@ -27,6 +27,12 @@ async def test_schedules_of_several_jobs_in_words(api: TestClient, monkeypatch: 
     assert (await (await api.get(path)).json())["hello"] == ""
 
 
+async def test_an_external_job_may_have_a_spread_but_no_schedule(api: TestClient) -> None:
+    await create(api, "outside", schedule="", executor="external", executor_config={}, spread="5m")
+    assert await (await api.get("/v1/schedule/descriptions?job=outside")).json() == {"outside": ""}
+    assert (await (await api.get("/v1/jobs/outside/next")).json())["fires"] == []
+
+
 async def test_next_fires(api: TestClient) -> None:
     await create(api, schedule="0 30 2 * * *", timezone="Europe/Berlin", expires_at="2026-11-20T12:00:00Z")
     async with api.get("/v1/jobs/job1/next?count=5") as response:
