@@ -219,13 +219,12 @@ def _open_input(payload: bytes | None) -> int:
     try:
         if payload is None:
             return os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
-        fd = create_memory_file("payload")
-        with open(fd, "wb", closefd=False) as file:
+        with open(create_memory_file("payload"), "wb") as file:
             file.write(payload)
-        os.lseek(fd, 0, os.SEEK_SET)
+            file.seek(0)
+            return os.dup(file.fileno())
     except OSError as error:
         raise NotStartedError(f"payload: can't be prepared as standard input: {error.strerror}") from error
-    return fd
 
 
 def _spawn_directly(start: _SpawnRequest) -> SpawnedChild:
