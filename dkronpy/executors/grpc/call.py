@@ -6,12 +6,10 @@ import re
 from graphlib import TopologicalSorter
 from typing import Any, Final
 
-import grpc
 from google.protobuf import json_format
 from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
-from google.protobuf.json_format import ParseDict
 from google.protobuf.message_factory import GetMessageClass
 from grpc import StatusCode, aio
 
@@ -48,14 +46,10 @@ _REFLECTION_SCHEMA: Final = {
 """The needed part of reflection.proto. Declaring it here avoids a dependency on grpcio-reflection."""
 
 
-class UnknownSymbolError(Exception):
-    """The server does not know the requested service, method or file."""
-
-
 class ReflectionClient:
     def __init__(self, channel: aio.Channel, version: str, metadata: Metadata) -> None:
         pool = DescriptorPool()
-        pool.Add(ParseDict(_REFLECTION_SCHEMA, FileDescriptorProto()))
+        pool.Add(json_format.ParseDict(_REFLECTION_SCHEMA, FileDescriptorProto()))
         self._request = GetMessageClass(pool.FindMessageTypeByName("Request"))
         self._metadata = metadata
         self._call: Any = channel.unary_unary(
@@ -65,22 +59,21 @@ class ReflectionClient:
         )
 
     async def fetch_files(self, **query: str) -> dict[str, FileDescriptorProto]:
-        """Return the .proto files that match a query, by name. Raises UnknownSymbolError and AioRpcError."""
+        """Return the .proto files that match a query, by name. Raises Failed and AioRpcError."""
         response = await self._call(self._request(**query), metadata=self._metadata)
         if not response.files.file:
-            raise UnknownSymbolError(f"the server does not know {' '.join(query.values())}: {response.error.message}")
+            raise Failed(f"the server does not know {' '.join(query.values())}: {response.error.message}")
         files = map(FileDescriptorProto.FromString, response.files.file)
         return {file.name: file for file in files}
 
 
 async def find_method(channel: aio.Channel, service: str, name: str, metadata: Metadata) -> MethodDescriptor:
-    """Return a method with its types. Raises UnknownSymbolError, or AioRpcError, whose code is UNIMPLEMENTED if the
-    server has no reflection service."""
+    """Return a method with its types. Raises Failed, or AioRpcError (UNIMPLEMENTED without a reflection service)."""
     try:
         reflection = ReflectionClient(channel, "v1", metadata)
         files = await reflection.fetch_files(file_containing_symbol=service)
     except aio.AioRpcError as error:
-        if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
+        if error.code() is not StatusCode.UNIMPLEMENTED:
             raise
         reflection = ReflectionClient(channel, "v1alpha", metadata)  # differs in name only
         files = await reflection.fetch_files(file_containing_symbol=service)
@@ -89,7 +82,7 @@ async def find_method(channel: aio.Channel, service: str, name: str, metadata: M
             files[dependency] = (await reflection.fetch_files(file_by_filename=dependency))[dependency]
     methods = _build_pool(files).FindServiceByName(service).methods_by_name
     if name not in methods:
-        raise UnknownSymbolError(f"{service} has no method {name}: write one of {', '.join(methods)}")
+        raise Failed(f"{service} has no method {name}: write one of {', '.join(methods)}")
     return methods[name]
 
 
@@ -131,8 +124,6 @@ async def describe_method(
     """Ask the server for the types of a method. Raises Failed."""
     try:
         return await find_method(channel, service, name, parse_metadata(options.headers))
-    except UnknownSymbolError as error:
-        raise Failed(str(error)) from None
     except aio.AioRpcError as error:
         reason = _CONNECT_PREFIX_PATTERN.sub("", error.details() or "")
         match error.code():

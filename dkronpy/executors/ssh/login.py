@@ -78,8 +78,13 @@ def _explain_key_error(reason: str, options: SshOptions) -> str:
     return f"key: is not a private key that can be used ({reason}): write one in the format of OpenSSH or PEM"
 
 
-class _HostKeyVerifier(asyncssh.SSHClient):
-    """Accepts only hosts with known keys. For any other host, `refusal` tells the user how to trust it."""
+class _SshLoginClient(asyncssh.SSHClient):
+    """Accepts only hosts with known keys. For any other host, `refusal` tells the user how to trust it.
+
+    It also records which authentication methods the host offers, to explain a rejected login. asyncssh calls the
+    `…_auth_requested` methods for each offered method once the job's own credentials are used up."""
+
+    _connected = _offers_keys = _offers_passwords = False
 
     def __init__(self, address: SshAddress, text: str) -> None:
         """`text` is the job's option `known_hosts`: public keys, a path, or "" for the files that `ssh` reads."""
@@ -114,13 +119,6 @@ class _HostKeyVerifier(asyncssh.SSHClient):
             f"/etc/ssh, accept it on this node as the agent's user: {fix}"
         )
         return False
-
-
-class _SshLoginClient(_HostKeyVerifier):
-    """Records which authentication methods the host offers, to explain a rejected login. asyncssh calls the
-    `…_auth_requested` methods for each offered method once the job's own credentials are used up."""
-
-    _connected = _offers_keys = _offers_passwords = False
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
         self._connected = True
