@@ -11,12 +11,13 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final, NamedTuple
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import Member, with_limits
+from dkronpy.core.model.nodes.member import Member
 from dkronpy.features.migration.cutover.driver_client import (
     SendDriverRequest,
     ask_for_start_checks,
     build_subject,
     nodes_to_ask,
+    usable_members,
 )
 from dkronpy.features.migration.kinds import MIGRATIONS
 from dkronpy.features.migration.model import cutover_rules
@@ -103,12 +104,11 @@ class CutoverCoordinator:
         members = self._members()
         nodes = nodes_to_ask(job, migration.counterpart, members)
         paused = mirror.pause is not None and mirror.pause.value.is_active
-        usable = [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
         if is_rolling_back(job, migration.switch) and job.shadow and nodes:  # no fire has to wait for this
             subject = model.MigratingJob(job, migration.counterpart, migration.since)
             return _Batch(model.DriverOperation.RESUME, tuple(nodes)), subject
         in_flight = any(self._has_run_in_flight(step.name) for step in chain_of(mirror, job) if not step.may_overlap)
-        if refused := cutover_rules.find_refusal_reason(job, usable, paused=paused):
+        if refused := cutover_rules.find_refusal_reason(job, usable_members(mirror, members), paused=paused):
             await _try_write(self._writer.cancel_cutover(job, refused))
         elif job.disabled and not job.shadow:  # a disabled job stays stopped in the old scheduler
             await _try_write(self._writer.finish_cutover(job, {"": self._now()}))

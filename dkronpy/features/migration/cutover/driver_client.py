@@ -41,6 +41,10 @@ def nodes_to_ask(job: Job, counterpart: model.Counterpart, members: Sequence[Mem
     return [member.name for member in sorted(tagged, key=lambda member: not member.is_alive)[:1]]
 
 
+def usable_members(mirror: Mirror, members: Sequence[Member]) -> list[Member]:
+    return [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
+
+
 def build_subject(mirror: Mirror, job: Job, counterpart: model.Counterpart, since: TimeNs) -> model.MigratingJob:
     """Return a job for a request, with the dependents that its old scheduler should have."""
     dependents: list[model.MigratingJob] = []
@@ -61,7 +65,7 @@ async def ask_for_start_checks(
     """Return whether these jobs and their dependents could start here, by the jobs' names. Each node that would run one
     is asked. A node that doesn't answer is no obstacle."""
     chains = {job.name: sorted(chain_of(mirror, job), key=lambda step: step.name) for job in jobs}
-    usable = [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
+    usable = usable_members(mirror, members)
     by_node: dict[str, list[Job]] = {}
     for step in {step.name: step for chain in chains.values() for step in chain}.values():
         if step.shadow and not step.disabled and step.executor == SHELL_DESCRIPTION.name:

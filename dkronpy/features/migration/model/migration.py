@@ -192,6 +192,10 @@ class MigratingJob(msgspec.Struct, frozen=True):
         within = sorted((run for run in runs if since < run.started <= until), key=lambda run: run.started)
         return Observation(self.job.name, since, max(since, until), tuple(within), timezone=timezone, stopped=stopped)
 
+    def absence(self, until: TimeNs) -> Observation:
+        """Return the observation of a scheduler that doesn't have the job."""
+        return Observation(self.job.name, self.since, max(self.since, until), absent=True)
+
 
 class DriverRequest(msgspec.Struct, frozen=True):
     """Asks `node` to carry out an operation (`errand`) on some jobs (`subjects`) in their old schedulers."""
@@ -221,6 +225,10 @@ class CutoverResult(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     waiting: str = ""
     """The reason why the operation is unfinished, or why its outcome is unknown. The leader repeats the request."""
 
+    @classmethod
+    def failure(cls, job: str, reason: str, refused: bool) -> CutoverResult:
+        return cls(job, refused=reason) if refused else cls(job, waiting=reason)
+
 
 class DriverResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """The response to a `DriverRequest`: for each job either an observation or a cutover result."""
@@ -236,6 +244,4 @@ def build_failure_response(request: DriverRequest, reason: str, *, refused: bool
     names = [subject.job.name for subject in request.subjects]
     if request.errand is DriverOperation.OBSERVE:
         return DriverResponse(tuple(Observation(name, node=request.node, problem=reason) for name in names))
-    if refused:
-        return DriverResponse(switched=tuple(CutoverResult(name, refused=reason) for name in names))
-    return DriverResponse(switched=tuple(CutoverResult(name, waiting=reason) for name in names))
+    return DriverResponse(switched=tuple(CutoverResult.failure(name, reason, refused) for name in names))

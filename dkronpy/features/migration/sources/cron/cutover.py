@@ -160,6 +160,5 @@ class CronCutover:
 
 def _failure_result(subject: MigratingJob, error: Exception, *, begun: bool) -> CutoverResult:
     """Return the result for an error. Once a cutover has `begun`, an unreadable crontab may already be changed."""
-    if isinstance(error, writing.CrontabBusyError) or (begun and isinstance(error, writing.CrontabUnreadableError)):
-        return CutoverResult(subject.job.name, waiting=str(error))
-    return CutoverResult(subject.job.name, refused=str(error))
+    waits = isinstance(error, writing.CrontabBusyError) or (begun and isinstance(error, writing.CrontabUnreadableError))
+    return CutoverResult.failure(subject.job.name, str(error), refused=not waits)

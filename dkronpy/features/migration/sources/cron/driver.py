@@ -12,7 +12,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
@@ -39,24 +38,20 @@ class CronDriver(SchedulerDriver):
         self._clock = clock
 
     def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
-        return _LocalCron(self._root, self._clock(), subjects).observe(subjects)
+        return _LocalCron(self._root, self._clock(), subjects).observe()
 
     def read_definitions(self, subjects: Sequence[MigratingJob]) -> list[dict[str, Fingerprint]]:
         machine = _LocalCron(self._root, self._clock(), subjects)
-        return [machine.read_definition(subject, subjects) for subject in subjects]
+        return [machine.read_definition(subject) for subject in subjects]
 
     def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
-        timezone = timezone or local_zone()
         lines = [_imported_line(subject, subject.job.timezone or timezone) for subject in subjects]
         observations: list[Observation] = []
         for host, log in logs.parse_copied_logs(data, get_zone(timezone), self._clock()).items():
+            short_name = logs.short_host_name(host)
             runs = LoggedRuns(log.events, lines)
             for subject, line in zip(subjects, lines, strict=True):
-                named = (
-                    node
-                    for node in subject.counterpart.nodes
-                    if logs.short_host_name(node) == logs.short_host_name(host)
-                )
+                named = (node for node in subject.counterpart.nodes if logs.short_host_name(node) == short_name)
                 job_runs = [logged.run for logged in runs.for_line(line)]
                 observations.append(subject.observation(log.since, log.until, job_runs).on_node(next(named, host)))
         return observations
@@ -85,31 +80,32 @@ class _LocalCron:
     def __init__(self, root: Path, now: TimeNs, subjects: Sequence[MigratingJob]) -> None:
         self._root = root
         self._now = now
+        self._subjects = subjects
         self.crontabs = crontabs.MachineCrontabs(root, subjects)
 
-    def read_definition(self, subject: MigratingJob, all_subjects: Sequence[MigratingJob]) -> dict[str, Fingerprint]:
+    def read_definition(self, subject: MigratingJob) -> dict[str, Fingerprint]:
         try:
-            located = self._find_line(subject, all_subjects)
+            located = self._find_line(subject)
         except CrontabUnreadableError:
             return {}
         return {} if located is None else {subject.counterpart.name: fingerprint_entry(located.entry)}
 
     # ---- Past runs.
 
-    def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
+    def observe(self) -> list[Observation]:
         results: dict[str, Observation] = {}
         # `job_lines` is by job. `lines` also gets all other lines, because they may have the same command in the log.
         job_lines: dict[str, CronLine] = {}
         lines: dict[str, CronLine] = {}
-        for subject in subjects:
+        for subject in self._subjects:
             name = subject.job.name
             try:
-                located = self._find_line(subject, subjects)
+                located = self._find_line(subject)
             except CrontabUnreadableError:  # the log is enough
                 job_lines[name] = lines[name] = _imported_line(subject, self.crontabs.timezone)
                 continue
             if located is None:
-                results[name] = Observation(name, subject.since, max(subject.since, self._now), absent=True)
+                results[name] = subject.absence(self._now)
             elif located.entry.line.startswith("-") and not located.entry.cut_over_job:
                 results[name] = Observation(name, problem=f"cron doesn't log {located.location}: remove its first -")
             else:
@@ -118,7 +114,7 @@ class _LocalCron:
                 shared = lines.get(located.location, job_lines[name]) != job_lines[name]
                 lines[name if shared else located.location] = job_lines[name]
         lines = {located.location: located.line for located in self.crontabs.loaded_lines()} | lines
-        if observable := [subject for subject in subjects if subject.job.name in job_lines]:
+        if observable := [subject for subject in self._subjects if subject.job.name in job_lines]:
             try:
                 log = self._read_log(min(subject.since for subject in observable))
             except logs.CronLogError as error:
@@ -127,17 +123,17 @@ class _LocalCron:
                 runs = LoggedRuns(log.events, [*lines.values()])
                 for subject in observable:
                     results[subject.job.name] = self._observe_job(subject, job_lines[subject.job.name], log, runs)
-        return [results[subject.job.name] for subject in subjects]
+        return [results[subject.job.name] for subject in self._subjects]
 
     def _read_log(self, since: TimeNs) -> logs.CronLog:
         log = logs.read_machine_log(self._root, get_zone(self.crontabs.timezone), since, self._now)
         return log._replace(until=self._now - _LOG_LAG_NS)
 
-    def _find_line(self, subject: MigratingJob, all_subjects: Sequence[MigratingJob]) -> crontabs.LocatedLine | None:
+    def _find_line(self, subject: MigratingJob) -> crontabs.LocatedLine | None:
         """Return the job's line, also if its time has changed. Raises CrontabUnreadableError."""
         lines = self.crontabs.read_source_crontab(subject)
         same = (line for line in lines if line.has_same_command(subject.counterpart) and not line.entry.cut_over_job)
-        rescheduled = (line for line in same if not any(line.matches(other.counterpart) for other in all_subjects))
+        rescheduled = (line for line in same if not any(line.matches(other.counterpart) for other in self._subjects))
         return crontabs.find_job_line(subject, lines) or next(rescheduled, None)
 
     def _observe_job(self, subject: MigratingJob, line: CronLine, log: logs.CronLog, runs: LoggedRuns) -> Observation:

@@ -175,7 +175,7 @@ class DkronCutover:
             self._cluster.set_active(old_job, active=self._active)
         except Refused as error:
             why = f"{self._cluster.url} refuses to change it: {error}"
-            return CutoverResult(name, refused=why) if error.status < 500 else CutoverResult(name, waiting=why)
+            return CutoverResult.failure(name, why, refused=error.status < 500)
         return None
 
     def _find_wait_reason(self, subject: MigratingJob, old_job: Json) -> str:

@@ -55,10 +55,9 @@ class DkronDriver(SchedulerDriver):
         return observations
 
     def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
-        def on_failure(name: str, reason: str, permanent: bool) -> CutoverResult:
-            return CutoverResult(name, refused=reason) if permanent else CutoverResult(name, waiting=reason)
-
-        return _by_cluster(subjects, lambda client, jobs: DkronCutover(client, jobs, active=active).check(), on_failure)
+        return _by_cluster(
+            subjects, lambda cluster, group: DkronCutover(cluster, group, active=active).check(), CutoverResult.failure
+        )
 
     def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         return _by_cluster(
@@ -120,10 +119,9 @@ def _observe(cluster: OldClusterClient, subjects: Sequence[MigratingJob]) -> lis
     jobs = cluster.read_jobs()
     observations: list[Observation] = []
     for subject in subjects:
-        name = subject.job.name
         old_job = jobs.get(subject.counterpart.name)
         if old_job is None:
-            observations.append(Observation(name, subject.since, max(subject.since, until), absent=True))
+            observations.append(subject.absence(until))
             continue
         since = max(subject.since, read_time_field(old_job, "created_at"))
         end = until

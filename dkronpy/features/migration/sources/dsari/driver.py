@@ -90,7 +90,7 @@ def _observe(directory: Path, subjects: Sequence[MigratingJob]) -> list[Observat
     until = time.time_ns() - _STORE_LAG_NS
     try:
         if not directory.exists():
-            return [Observation(each.job.name, each.since, max(each.since, until), absent=True) for each in subjects]
+            return [subject.absence(until) for subject in subjects]
         merged = read_config_files(directory)
         zones = {job.name: job.timezone or local_zone() for job in parse_config(merged).jobs}
         location = find_data_location(directory, merged.values, None, "")

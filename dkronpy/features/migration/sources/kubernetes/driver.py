@@ -122,9 +122,8 @@ def _explain(error: Exception) -> str:
 
 def _to_failure(job: str, error: Exception) -> CutoverResult:
     """Return the result for a failed request: try again later if the error is transient, and otherwise refuse."""
-    if isinstance(error, KubernetesError) and (error.is_transient or error.status == HTTPStatus.CONFLICT):
-        return CutoverResult(job, waiting=_explain(error))
-    return CutoverResult(job, refused=_explain(error))
+    is_transient = isinstance(error, KubernetesError) and (error.is_transient or error.status == HTTPStatus.CONFLICT)
+    return CutoverResult.failure(job, _explain(error), refused=not is_transient)
 
 
 # ---- Reads the definition and the past runs of a CronJob.
@@ -140,7 +139,7 @@ async def _observe(api: CronJobsApi, subject: MigratingJob) -> Observation:
     until = api.listed_at - _CONTROLLER_LAG_NS
     cron_job, jobs = await api.look_up(subject.counterpart.name)
     if cron_job is None:
-        return Observation(subject.job.name, subject.since, max(subject.since, until), absent=True)
+        return subject.absence(until)
     observation = build_observation(subject, cron_job, jobs, until)
     ended = {job.fire: job for job in jobs if not job.run.running}
     runs = [await _add_pod_result(api, run, ended[run.fire]) if run.fire in ended else run for run in observation.runs]

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.timing.fires import compile_schedule
-from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.base import ShiftedSchedule
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.times import format_rfc3339
@@ -63,7 +62,7 @@ class SystemdDriver(SchedulerDriver):
         observations: list[Observation] = []
         for machine, entries in machines.items():
             entries.sort(key=lambda entry: entry.time)
-            copies = (_observe_entries(subject, entries, timezone or local_zone()) for subject in subjects)
+            copies = (_observe_entries(subject, entries, timezone) for subject in subjects)
             observations += (replace(copy, node=machine) for copy in copies if copy is not None)
         return observations
 
@@ -94,20 +93,19 @@ def _read_definition(counterpart: Counterpart) -> dict[str, Fingerprint]:
 
 
 def _observe(subject: MigratingJob) -> Observation:
-    name = subject.job.name
     until = time.time_ns() - _JOURNAL_LAG_NS
     try:
         manager = ServiceManager(subject.counterpart.user)
         timer = manager.read_timer(subject.counterpart.name)
         if timer.is_missing:
-            return Observation(name, subject.since, max(subject.since, until), absent=True)
+            return subject.absence(until)
         timing = timer.timing()
         since = max(subject.since, manager.journal_start())
         # A masked timer has no service.
         running = bool(timing.service) and manager.is_running(timing.service)
         log = manager.read_log(timer.name, timing.service, since - timing.max_start_delay)
     except _EXPECTED_ERRORS as error:
-        return Observation(name, problem=str(error))
+        return Observation(subject.job.name, problem=str(error))
     if running and log.runs and log.runs[-1].finished is None:
         log.runs[-1] = replace(log.runs[-1], running=True)
     runs = log.scheduled_runs(timing, since - timing.max_start_delay, active=timer.is_active)
@@ -160,7 +158,7 @@ def _attempt(subject: MigratingJob, step: _CutoverStep, *, begun: bool) -> Cutov
         timer = manager.read_timer(subject.counterpart.name)
         return CutoverResult(name, absent=True) if timer.is_missing else step(subject, manager, timer)
     except _EXPECTED_ERRORS as error:
-        return CutoverResult(name, waiting=str(error)) if begun else CutoverResult(name, refused=str(error))
+        return CutoverResult.failure(name, str(error), refused=not begun)
 
 
 def _check_stop(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -> CutoverResult:

@@ -8,12 +8,11 @@ import re
 import subprocess
 from collections import defaultdict
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import TimeNs
-from dkronpy.core.values.zone_names import detect_host_zone
+from dkronpy.core.values.zone_names import HOST_ZONE_FILES, detect_host_zone
 from dkronpy.features.migration.sources.journal import journal_start, read_journal
 from dkronpy.features.migration.sources.systemd.oncalendar import parse_on_calendar
 from dkronpy.features.migration.sources.systemd.unit_files import parse_time_span
@@ -65,7 +64,7 @@ class TimerState(NamedTuple):
         properties = self.properties
         entries = _TIMER_ENTRY_PATTERN.findall(properties["TimersCalendar"])
         calendars = tuple(parse_on_calendar(text) for _, text in entries)
-        zone = detect_host_zone(None, Path("/etc/localtime"), Path("/etc/timezone"))  # systemd lacks the agent's TZ
+        zone = detect_host_zone(None, *HOST_ZONE_FILES)  # systemd lacks the agent's TZ
         delay = sum(parse_time_span(properties[key] or "0") for key in ("AccuracyUSec", "RandomizedDelayUSec"))
         persistent = properties["Persistent"] == "yes"
         return TimerTiming(properties["Unit"], calendars, zone, delay, bool(self.events), persistent)
