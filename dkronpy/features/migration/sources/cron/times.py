@@ -126,15 +126,15 @@ def _parse_field(text: str, field: CronField) -> CrontabField:
             raise ValueError(f"{field.name}: {item!r} is not a value, a range or *, with or without a step")
         first, sign, last, step = match.groups()
         if sign == _RANDOM_MARKER:
-            numbers.update(range(_parse_number(first, field), (_parse_number(last, field) if last else high) + 1))
+            numbers.update(range(parse_number(first, field), (parse_number(last, field) if last else high) + 1))
             continue
         if sign and not last:
             raise ValueError(f"{field.name}: {item!r} has no end")
-        low = field.low if first == "*" else _parse_number(first, field)
+        low = field.low if first == "*" else parse_number(first, field)
         if first == "*" or (step and not last):
             top = high
         else:
-            top = _parse_number(last or first, field)
+            top = parse_number(last or first, field)
         if field is WEEKDAY_FIELD and last and top == 0 < low:
             top = 7  # cronie's fri-sun
         if field.low <= top < low <= high and step != "0":
@@ -149,7 +149,7 @@ def _parse_field(text: str, field: CronField) -> CrontabField:
     return CrontabField(frozenset(numbers), text.startswith("*"))
 
 
-def _parse_number(text: str, field: CronField) -> int:
+def parse_number(text: str, field: CronField) -> int:
     names = field.names.split()
     if text.upper() in names:
         return names.index(text.upper()) + field.low
@@ -205,8 +205,8 @@ def _busybox_numbers(text: str, field: CronField) -> set[int]:
         if match is None or _RANDOM_MARKER in item or (match[2] and not match[3]) or (match[4] and not int(match[4])):
             raise ValueError(f"{field.name}: {item!r} is not a value, a range or *, with or without a step")
         first, _, last, step = match.groups()
-        start = low if first == "*" else _parse_number(first, field)
-        end = low + size - 1 if first == "*" else _parse_number(last or first, field)
+        start = low if first == "*" else parse_number(first, field)
+        end = low + size - 1 if first == "*" else parse_number(last or first, field)
         if field is WEEKDAY_FIELD and start <= 1 and end == 7:
             start = 0
             end = 6

@@ -17,7 +17,7 @@ from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration, parse_duration
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import DkronDialect
-from dkronpy.features.migration.sources.cron.times import CrontabField, matches_day
+from dkronpy.features.migration.sources.cron.times import CrontabField, matches_day, parse_number
 
 # ---- Computes when Dkron would fire, for comparison with this server.
 #
@@ -64,8 +64,8 @@ def parse_field(text: str, field: CronField, dialect: DkronDialect) -> CrontabFi
             top = high
             star = star or dialect is DkronDialect.V1 or step == 1
         else:
-            low = _parse_number(first, field)
-            top = high if step_text and not last else _parse_number(last or first, field)
+            low = parse_number(first, field)
+            top = high if step_text and not last else parse_number(last or first, field)
         if not field.low <= low <= top <= high or not step:
             raise ValueError(f"{item!r} is not a valid {field.name}")
         numbers.update(range(low, top + 1, step))
@@ -115,13 +115,6 @@ def _load_zone(name: str) -> ZoneInfo:
         return ZoneInfo(name)
     except (KeyError, ValueError, OSError) as error:
         raise ValueError(f"there is no time zone {name[:64]!r}") from error
-
-
-def _parse_number(text: str, field: CronField) -> int:
-    names = field.names.split()
-    if text in names:
-        return names.index(text) + field.low
-    return int(text)
 
 
 def _iterate_fires(texts: list[str], dialect: DkronDialect, zone: ZoneInfo, after: TimeNs) -> Iterator[TimeNs]:

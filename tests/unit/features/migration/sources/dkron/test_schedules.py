@@ -77,6 +77,12 @@ def test_schedules_that_dkron_rejects_are_reported(schedule: str) -> None:
         dkron_fires(schedule, "UTC", V1, job="job1", after=NOW, count=1)
 
 
+@pytest.mark.parametrize("hour", ["NOON", "1_0"])
+def test_names_the_field_whose_value_is_no_number(hour: str) -> None:
+    with pytest.raises(ValueError, match=f"hour: '{hour}' is not a number"):
+        translate_schedule(f"0 0 {hour} * * *", "UTC", V4, job="job1", now=NOW)
+
+
 @pytest.mark.parametrize(
     ("schedule", "dialect", "written", "kinds"),
     [
