@@ -13,10 +13,9 @@ from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.environment import as_placeholder
 from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, EnvName, List, SpecError, Text, check_env_value
-from dkronpy.core.values.scalars import as_bool, as_text, describe_type
+from dkronpy.core.values.scalars import INTEGER_PATTERN, as_bool, as_text, describe_type
 
 MAX_PARAMETER_CHARS: Final = 10_000
-_INTEGER_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
 _NUMBER_PATTERN: Final = re.compile(r"[+-]?([0-9]{1,300}(\.[0-9]{0,300})?|\.[0-9]{1,300})([eE][+-]?[0-9]{1,3})?")
 
 
@@ -146,7 +145,7 @@ def _convert_string(value: object) -> str:
 def _convert_integer(value: object) -> str:
     if type(value) is int and abs(value) < 10**30:
         return str(value)
-    if isinstance(value, str) and _INTEGER_PATTERN.fullmatch(value):
+    if isinstance(value, str) and INTEGER_PATTERN.fullmatch(value):
         return value
     raise ValueError(f"must be an integer, such as 5, of at most 30 digits, not {_describe(value)}")
 

@@ -68,8 +68,8 @@ class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Return this pause as the successor of one that has ended."""
         if previous is None:
             return self
-        earlier = (*previous.earlier, msgspec.structs.replace(previous, earlier=()))
-        return msgspec.structs.replace(self, earlier=earlier[-MAX_EARLIER_PAUSES:])
+        earlier = (*previous.earlier, replace(previous, earlier=()))
+        return replace(self, earlier=earlier[-MAX_EARLIER_PAUSES:])
 
     @property
     def is_active(self) -> bool:

@@ -22,7 +22,6 @@ from dkronpy.core.values.environment import as_env
 from dkronpy.core.values.fields import (
     CHOICE,
     MAX_MAP_ENTRIES,
-    MAX_VALUE_CHARS,
     Duration,
     EnvName,
     List,
@@ -265,11 +264,11 @@ class ExternalRunSpec(Document, frozen=True, gc=False, omit_defaults=True):
     started_at: Time = None
     finished_at: Time = None
     exit_code: Annotated[int | None, Field(ge=-(2**31), lt=2**32)] = None
-    error: Annotated[str, Field(max_length=MAX_VALUE_CHARS)] = ""
+    error: Value = ""
     output_size: Annotated[int, Field(ge=0, le=2**53)] = 0
     cpu_seconds: Annotated[float | None, Field(ge=0, le=10**9)] = None
     max_memory: Annotated[int | None, Field(ge=0, le=2**53)] = None
-    command: Annotated[str, Field(max_length=MAX_VALUE_CHARS)] = ""
+    command: Value = ""
     now: Time = None
     """The host's time when it sent the request. It shows by how much the host's clock is wrong."""
 

@@ -213,14 +213,6 @@ def _find_record_type(annotation: Any) -> type[Document] | None:
     return next((record for part in get_args(annotation) if (record := _find_record_type(part)) is not None), None)
 
 
-class _RecordingOptions(dict[str, str]):
-    """A dictionary that collects the keys that are requested, to find out which options a processor reads."""
-
-    def get(self, key: str, default: Any = None, /) -> Any:
-        self[key] = ""
-        return default
-
-
 def _executor_options(executor: PluginDescription | None) -> Set[str]:
     """Return the options of an executor. If it is missing or unknown, return those of all executors."""
     if executor is not None:
@@ -240,6 +232,6 @@ def _hint_other_executors(option: str) -> str:
 
 @functools.cache
 def processor_options(processor: str) -> frozenset[str]:
-    options = _RecordingOptions()
-    processors.BUILT_IN_PROCESSORS[processor](OptionReader("", options))
-    return frozenset(options)
+    reader = OptionReader("", {})
+    processors.BUILT_IN_PROCESSORS[processor](reader)
+    return frozenset(reader.read_names)

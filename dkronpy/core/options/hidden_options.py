@@ -14,7 +14,7 @@ from dkronpy.core.options.options import OptionType, PluginDescription
 from dkronpy.core.options.processors import BUILT_IN_PROCESSORS, PROCESSORS
 from dkronpy.core.values.environment import secret_placeholder, without_placeholders
 from dkronpy.core.values.passwords import has_private_key, is_secret_name
-from dkronpy.core.values.scalars import as_choice
+from dkronpy.core.values.scalars import as_choice, object_or_empty
 
 HIDDEN_MARKER: Final = secret_placeholder("(hidden)")
 """The marker names a secret that can't exist, so servers of earlier releases refuse to store it as the value."""
@@ -99,12 +99,14 @@ def _mask(options: Mapping[str, str], names: list[str], old: Mapping[str, str]) 
 
 def find_marker_fields(data: Mapping[str, Any]) -> list[str]:
     """Return the paths of the fields in a job's JSON object that hold a marker."""
-    config = _as_dict(data.get("executor_config"))
+    config = object_or_empty(data.get("executor_config"))
     if not data.get("processors") and HIDDEN_MARKER not in config.values() and CHANGED_MARKER not in config.values():
         return []  # This is the case for nearly all jobs.
     fields = [f"executor_config.{name}" for name, text in config.items() if text in _MARKERS]
-    for processor, options in _as_dict(data.get("processors")).items():
-        fields += [f"processors.{processor}.{name}" for name, text in _as_dict(options).items() if text in _MARKERS]
+    for processor, options in object_or_empty(data.get("processors")).items():
+        fields += [
+            f"processors.{processor}.{name}" for name, text in object_or_empty(options).items() if text in _MARKERS
+        ]
     return fields
 
 
@@ -114,16 +116,12 @@ def restore_hidden_options(data: dict[str, Any], old: JobOptions) -> dict[str, A
     data = {**data}
     if "executor_config" in data and old.executor in (data.get("executor"), as_choice(data.get("executor"))):
         data["executor_config"] = _restore(data["executor_config"], old.executor_config)
-    if processors := _as_dict(data.get("processors")):
+    if processors := object_or_empty(data.get("processors")):
         data["processors"] = {name: _restore(each, old.processors.get(name, {})) for name, each in processors.items()}
     return data
 
 
 def _restore(options: object, old: Mapping[str, str]) -> object:
-    given = _as_dict(options)
+    given = object_or_empty(options)
     restored = {name: old[name] for name, text in given.items() if text in _MARKERS and old.get(name)}
     return {**given, **restored} if restored else options
-
-
-def _as_dict(value: object) -> dict[str, object]:
-    return value if isinstance(value, dict) else {}

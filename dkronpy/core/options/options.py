@@ -41,12 +41,12 @@ class OptionReader:
     def __init__(self, path: str, options: Mapping[str, str]) -> None:
         self._path = path
         self._options = options
-        self._read_names: list[str] = []
+        self.read_names: list[str] = []
         self.problems: list[FieldProblem] = []
 
     def read(self, name: str, parse: Callable[[str], _T], default: _T) -> _T:
         """Return the value of an option, or `default` if it is missing, empty or invalid."""
-        self._read_names.append(name)
+        self.read_names.append(name)
         text = self._options.get(name)
         if not text:
             return default
@@ -59,7 +59,7 @@ class OptionReader:
     def read_given(self, options: Mapping[str, tuple[str, Callable[[str], Any]]]) -> dict[str, Any]:
         """Return the values of the options that are given and valid. `options` maps each name to the key of its value
         in the result, and to the function that reads it."""
-        self._read_names += options
+        self.read_names += options
         if options.keys().isdisjoint(self._options):
             return {}
         return {
@@ -75,8 +75,8 @@ class OptionReader:
     def reject_unread(self) -> None:
         """Add a problem for each option that has not been read."""
         for name in self._options:
-            if name not in self._read_names:
-                choices = ", ".join(sorted(set(self._read_names)))
+            if name not in self.read_names:
+                choices = ", ".join(sorted(set(self.read_names)))
                 self.add_problem(name[:80], f"is unknown: remove it, or write one of {choices}")
 
     def raise_problems(self) -> None:

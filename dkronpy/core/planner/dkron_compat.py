@@ -14,6 +14,7 @@ from dkronpy.core.options.option_texts import options_as_text
 from dkronpy.core.schedule import ScheduleError, parse
 from dkronpy.core.schedule.cron import CRON_FIELDS, CronField
 from dkronpy.core.values.fields import MAX_MAP_ENTRIES, MAX_NAME_CHARS, MAX_TEXT_CHARS, MAX_VALUE_CHARS
+from dkronpy.core.values.scalars import object_or_empty
 from dkronpy.core.values.times import has_offset, parse_rfc3339
 from dkronpy.core.values.units import TimeNs
 
@@ -43,13 +44,13 @@ def amend_dkron_job(document: _Json, *, stored: bool = False) -> tuple[_Json, No
         job["executor_config"] = amend_executor_config(str(job.get("executor")), config, notes)
     if isinstance(processors := job.get("processors"), dict):
         job["processors"] = {
-            name: amend_processor(name, _get_object(processors, name), notes)
+            name: amend_processor(name, options or {}, notes)
             if options is None or isinstance(options, dict)
             else options
             for name, options in cast("_Json", processors).items()
         }
     for field in ("metadata", "tags"):
-        for key, value in _get_object(job, field).items():
+        for key, value in object_or_empty(job.get(field)).items():
             if value is None:
                 _amend(job, field, key, Amendment("", 'is null, so it counts as "": write that, or remove it'), notes)
             elif field == "tags" and isinstance(value, str) and (tag := _amend_tag(value, stored=stored)):
@@ -61,11 +62,6 @@ def amend_dkron_job(document: _Json, *, stored: bool = False) -> tuple[_Json, No
     if stored:
         _fit_to_limits(job, notes)
     return job, notes
-
-
-def _get_object(job: _Json, field: str) -> _Json:
-    value = job.get(field)
-    return cast("_Json", value) if isinstance(value, dict) else {}
 
 
 def _amend(job: _Json, field: str, key: str, amendment: Amendment, notes: Notes) -> None:
@@ -207,7 +203,7 @@ def _fit_to_limits(job: _Json, notes: Notes) -> None:
             job[field] = text[:MAX_TEXT_CHARS]
             notes.append((field, f"is cut after {MAX_TEXT_CHARS} characters"))
     for field, longest in (("metadata", MAX_VALUE_CHARS), ("tags", MAX_TEXT_CHARS)):
-        for number, (key, value) in enumerate(list(_get_object(job, field).items())):
+        for number, (key, value) in enumerate(list(object_or_empty(job.get(field)).items())):
             if number >= MAX_MAP_ENTRIES or not 0 < len(key) <= MAX_TEXT_CHARS or len(str(value)) > longest:
                 effect = ""
                 if field == "tags":  # without the tag, the job would run on more nodes
@@ -215,6 +211,6 @@ def _fit_to_limits(job: _Json, notes: Notes) -> None:
                     effect = ", and the job is disabled"
                 _amend(job, field, key, Amendment(None, f"can't be stored here, so it is left out{effect}"), notes)
     unreadable = dict(options_as_text(job)[1])
-    for option, value in list(_get_object(job, "executor_config").items()):
+    for option, value in list(object_or_empty(job.get("executor_config")).items()):
         if isinstance(value, str) and (problem := unreadable.get(f"executor_config.{option}")):
             _amend(job, "executor_config", option, Amendment(None, f"is ignored: {problem}"), notes)

@@ -21,6 +21,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import DurationNs, TimeNs
+from dkronpy.util.plain_text import join_names, join_with_and
 
 MAX_FIRES_AWAITING_NODE: Final = 1000
 """How many of a job's fires can wait for a node. When there are more, the oldest are given up."""
@@ -200,8 +201,4 @@ def join_names_with_verb(names: Sequence[str], singular: str, plural: str) -> st
 
 
 def _join_names(names: Sequence[str]) -> str:
-    if len(names) == 1:
-        return names[0]
-    more = len(names) - _MAX_LISTED_NODES
-    shown = [*names[:_MAX_LISTED_NODES], f"{more} more"] if more > 0 else names
-    return f"{', '.join(shown[:-1])} and {shown[-1]}"
+    return join_names(names, _MAX_LISTED_NODES) if len(names) > _MAX_LISTED_NODES else join_with_and(names)

@@ -9,7 +9,7 @@ from functools import cached_property
 from itertools import product
 
 from dkronpy.core.model.auth.indexes import RoleIndex
-from dkronpy.core.model.auth.roles import Access, Permission, Refusal, Role, matches_any
+from dkronpy.core.model.auth.roles import Access, Permission, Refusal, Role, describe_allowed, matches_any
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, strip_tag_count
 from dkronpy.core.model.outage import OWNER_CHANNEL
@@ -74,7 +74,7 @@ class Teams:
 
 def _refusal_message(role: Role, field: str, allowed: Sequence[str], name: str, noun: str) -> str:
     if allowed:
-        return f"must be {' or '.join(allowed)}, because role {role.name!r} allows nothing else"
+        return describe_allowed(role, allowed)
     fix = f"choose one from dkron {noun} list, or have an administrator set the {field} of role {role.name!r}"
     return f"{name!r} is a name of another team: {fix}"
 

@@ -9,11 +9,12 @@ from typing import Final
 
 from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule.cron import CRON_FIELDS, CronField, CronValues, RelativeDay, expand_field, needs_both_days
-from dkronpy.core.schedule.icalendar import parse_zone_parameter, unfold
+from dkronpy.core.schedule.icalendar import parse_zone_parameter, split_rule_parts, unfold
 from dkronpy.core.schedule.local_clock import set_bits
 from dkronpy.core.schedule.parser import parse_interval, resolve_cron_fields
-from dkronpy.core.schedule.wording import MONTH_NAMES, WEEKDAY_NAMES
+from dkronpy.core.schedule.wording import WEEKDAY_NAMES
 from dkronpy.core.schedule.zones import split_zone_prefix
+from dkronpy.core.values.times import MONTH_NAMES
 from dkronpy.core.values.units import format_duration
 from dkronpy.util.plain_text import join_with_and, join_with_or
 
@@ -191,7 +192,7 @@ def _describe_rules(text: str) -> str:
 
 
 def _rule_clauses(rule: str, start: re.Match[str] | None) -> Iterator[str]:
-    parts = dict(part.split("=", 1) for part in rule.rstrip(";").split(";"))
+    parts = split_rule_parts(rule)
     unit = "day" if parts["FREQ"] == "DAILY" else parts["FREQ"].lower().removesuffix("ly")
     interval = int(parts.get("INTERVAL", "1"))
     yield f"every {unit}" if interval == 1 else f"every {interval} {unit}s"

@@ -232,7 +232,6 @@ class IcalZoneResolver:
 
 
 def _parse_vtimezone(name: str, definition: IcalComponent, budget: ReadingBudget) -> Zone:
-    """Return the zone that a VTIMEZONE describes."""
     changes: dict[int, int] = {}
     old_offsets: dict[int, int] = {}
     for part in definition.components:

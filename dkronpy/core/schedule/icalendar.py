@@ -171,7 +171,7 @@ def parse_ical_time(name: str, text: str, timezone: Zone | None = None, *, any_y
 
 
 def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) -> Recurrence:
-    parts = _split_parts(text)
+    parts = split_rule_parts(text)
     frequency = _parse_frequency(parts)
     interval = _parse_integer(parts, "INTERVAL", MAX_RRULE_INTERVAL) or 1
     count = _parse_integer(parts, "COUNT", MAX_RRULE_COUNT)
@@ -203,7 +203,7 @@ _shared_recurrence: Final = functools.lru_cache(maxsize=4096)(Recurrence)
 """A calendar is compiled for each time zone of its jobs, and its rules are the same in all of them."""
 
 
-def _split_parts(text: str) -> dict[str, str]:
+def split_rule_parts(text: str) -> dict[str, str]:
     parts: dict[str, str] = {}
     for part in text.upper().rstrip(";").split(";"):
         name, separator, value = part.partition("=")

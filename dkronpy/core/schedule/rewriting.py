@@ -10,7 +10,7 @@ from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule import cron
 from dkronpy.core.schedule.base import IntervalSchedule, OneTimeSchedule
 from dkronpy.core.schedule.cron import CRON_FIELDS, CronField, CronSchedule, expand_field
-from dkronpy.core.schedule.icalendar import unfold
+from dkronpy.core.schedule.icalendar import split_rule_parts, unfold
 from dkronpy.core.schedule.local_clock import TimesOfDay, set_bits
 from dkronpy.core.schedule.parser import parse, resolve_cron_fields
 from dkronpy.core.schedule.recurrence import Frequency, IcalSchedule
@@ -167,7 +167,7 @@ def _shift_rule(text: str, schedule: IcalSchedule, shift: int) -> str:
         raise _move_error("an RRULE can't change its days")
     text = unfold(text)
     (line,) = re.findall(r"(?i)RRULE:(\S+)", text)
-    parts = dict(part.split("=", 1) for part in line.upper().rstrip(";").split(";"))
+    parts = split_rule_parts(line)
     masks = rule.times.seconds, rule.times.minutes, rule.times.hours
     for field, mask, values in reversed([*zip(_TIME_FIELDS, masks, time_values, strict=True)]):
         if sorted(values) != set_bits(mask):

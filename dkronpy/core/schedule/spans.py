@@ -23,11 +23,6 @@ from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 _REGION_PATTERN: Final = re.compile(r"([A-Z]{2,3})(?:-([A-Za-z0-9]{1,8}))?", re.ASCII)
 
 
-def holiday_days(regions: tuple[str, ...], years: range) -> tuple[str, ...]:
-    """Return the days of `public_holidays` in order."""
-    return tuple(sorted(public_holidays(regions, years)))
-
-
 def public_holidays(regions: tuple[str, ...], years: range) -> dict[str, str]:
     """Return the names of the holidays of regions such as ``DE`` or ``DE-BY``, by ISO date. Raises ScheduleError."""
     # Imported late, because it is slow to load and rarely needed.

@@ -6,13 +6,10 @@ from collections.abc import Callable
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.schedule.zones import zone_or_utc
+from dkronpy.core.values.times import MONTH_NAMES
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_approximate_duration
 
 WEEKDAY_NAMES = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
-MONTH_NAMES = (
-    "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",
-    "December",
-)  # fmt: skip
 
 TimeFormatter = Callable[[TimeNs], str]
 

@@ -9,7 +9,7 @@ import msgspec
 
 _TRUE_WORDS: Final = dict.fromkeys(("true", "yes", "on", "1", "t", "y"), True)
 _BOOLEAN_WORDS: Final = _TRUE_WORDS | dict.fromkeys(("false", "no", "off", "0", "f", "n"), False)
-_INTEGER_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
+INTEGER_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
 _THOUSANDS_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,3}\.000", re.ASCII)
 """A number such as `1.000`, which means a thousand in many countries and so must not be read as 1."""
 _NUMBER_PATTERN: Final = re.compile(r"[+-]?(?:[0-9]{1,30}(?:\.[0-9]{0,30})?|\.[0-9]{1,30})(?:[eE][+-]?[0-9]{1,3})?")
@@ -57,7 +57,7 @@ def as_int(value: Any) -> Any:
         return value
     if isinstance(value, float) and value.is_integer() and not _THOUSANDS_PATTERN.fullmatch(str(value)):
         return int(value)
-    return int(value) if isinstance(value, str) and _INTEGER_PATTERN.fullmatch(value.strip()) else value
+    return int(value) if isinstance(value, str) and INTEGER_PATTERN.fullmatch(value.strip()) else value
 
 
 def as_number(value: Any) -> Any:
@@ -72,6 +72,10 @@ def as_list(value: Any) -> Any:
     if value == "":
         return list[Any]()
     return [value] if value and isinstance(value, (str, dict)) else value
+
+
+def object_or_empty(value: object) -> dict[str, Any]:
+    return value if isinstance(value, dict) else {}
 
 
 def as_choice(value: Any) -> Any:

@@ -29,9 +29,9 @@ _TIME_OF_DAY_PATTERN: Final = re.compile(
     r"(?: ?(?P<half>[AaPp])\.?[Mm]\.?)? ?(?P<offset>[Zz]|UTC|GMT|[+-]\d\d(?::?\d\d)?)?",
     re.ASCII,
 )
-_MONTH_NAMES: Final = (
-    "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
-    "december",
+MONTH_NAMES: Final = (
+    "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",
+    "December",
 )  # fmt: skip
 
 
@@ -150,10 +150,10 @@ def _parse_date(date_match: re.Match[str]) -> date:
 def _parse_month(text: str) -> int:
     if text.isdigit():
         return int(text)
-    number = next((number for number, name in enumerate(_MONTH_NAMES, 1) if name.startswith(text.lower())), None)
-    if number is None:
-        raise ValueError(f"no month is called {text}")
-    return number
+    for number, name in enumerate(MONTH_NAMES, 1):
+        if name.startswith(text.capitalize()):
+            return number
+    raise ValueError(f"no month is called {text}")
 
 
 def _parse_offset(text: str | None) -> timezone:

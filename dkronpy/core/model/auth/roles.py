@@ -247,22 +247,22 @@ def _find_kept_options(old: Job | None, new: Job) -> list[str]:
 def _coverage_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield the fields by which a role does not cover a job."""
     if role.jobs and not matches_any(job.name, role.jobs):
-        yield "name", _describe_allowed(role, role.jobs)
+        yield "name", describe_allowed(role, role.jobs)
     if role.owners and not matches_any(job.owner, role.owners):
-        yield "owner", _describe_allowed(role, role.owners)
+        yield "owner", describe_allowed(role, role.owners)
     for key, pattern in role.metadata.items():
         if not matches_any(job.metadata.get(key, ""), (pattern,)):
-            yield f"metadata.{key}", _describe_allowed(role, (pattern,))
+            yield f"metadata.{key}", describe_allowed(role, (pattern,))
 
 
 def _limit_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield what a job does that a role does not allow."""
     if role.executors and not matches_any(job.executor, role.executors):
-        yield "executor", _describe_allowed(role, role.executors)
+        yield "executor", describe_allowed(role, role.executors)
     for key, pattern in role.tags.items():
         tag = job.tags.get(key, "")
         if not (matches_any(tag, (pattern,)) or matches_any(strip_tag_count(tag), (pattern,))):
-            yield f"tags.{key}", _describe_allowed(role, (pattern,))
+            yield f"tags.{key}", describe_allowed(role, (pattern,))
     if role.users and "*" not in role.users:
         yield from _user_refusals(role, job)
     if role.executors or role.tags or role.users:
@@ -287,7 +287,7 @@ def _user_refusals(role: Role, job: Job) -> Iterator[Refusal]:
         return
     if not _is_allowed_user(config, role.users):
         missing = "" if config.user else ": without su, the job runs as the agent's user"
-        yield "executor_config.su", _describe_allowed(role, role.users) + missing
+        yield "executor_config.su", describe_allowed(role, role.users) + missing
     if config.cwd:
         enter = "write cd into the command instead, and set shell to true"
         yield "executor_config.cwd", f"the agent enters the directory as its own user: {why}; {enter}"
@@ -340,5 +340,5 @@ def _processor_refusals(role: Role, job: Job) -> Iterator[Refusal]:
         yield "processors.syslog.address", message
 
 
-def _describe_allowed(role: Role, patterns: Sequence[str]) -> str:
+def describe_allowed(role: Role, patterns: Sequence[str]) -> str:
     return f"must be {' or '.join(patterns)}, because role {role.name!r} allows nothing else"

@@ -13,7 +13,7 @@ from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.planner.timing.exclusions import calendar_events, calendar_spans, calendar_zone
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.ical_text import strip_nonessential
-from dkronpy.core.schedule.spans import TimeSpans, holiday_days, lookup_cost, public_holidays
+from dkronpy.core.schedule.spans import TimeSpans, lookup_cost, public_holidays
 from dkronpy.core.values.differences import json_size
 from dkronpy.core.values.units import DAY, SECOND, TimeNs
 
@@ -33,8 +33,8 @@ def prepare_calendar(calendar: Calendar, now: TimeNs) -> Calendar:
 
     Raises ScheduleError if any part of the calendar is invalid."""
     year = datetime.fromtimestamp(now // SECOND, UTC).year
-    days = holiday_days(calendar.holidays, range(year - 1, year + HOLIDAY_YEARS_AHEAD)) if calendar.holidays else ()
-    calendar = replace(calendar, holiday_days=days)
+    days = public_holidays(calendar.holidays, range(year - 1, year + HOLIDAY_YEARS_AHEAD)) if calendar.holidays else {}
+    calendar = replace(calendar, holiday_days=tuple(sorted(days)))
     calendar_spans(calendar, "")  # Only called to validate the calendar.
     if json_size(calendar.icalendar) > MAX_STORED_ICALENDAR_BYTES:
         calendar = replace(calendar, icalendar=strip_nonessential(calendar.icalendar))

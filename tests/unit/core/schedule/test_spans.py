@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from dkronpy.core.model.calendar import Blackout, Calendar
 from dkronpy.core.planner.timing.exclusions import calendar_spans
 from dkronpy.core.schedule import ScheduleError, parse, upcoming_fires
-from dkronpy.core.schedule.spans import RecurringSpans, SpanUnion, fixed_spans, holiday_days, parse_days
+from dkronpy.core.schedule.spans import RecurringSpans, SpanUnion, fixed_spans, parse_days, public_holidays
 from dkronpy.core.schedule.zones import get_zone
 from tests.unit.core.schedule.test_oracles import RESTLESS, ZONES, moments
 
@@ -92,12 +92,12 @@ def test_invalid(calendar, field, mend):
 
 
 def test_public_holidays():
-    found = holiday_days(("DE-BY", "US"), range(2026, 2028))
+    found = public_holidays(("DE-BY", "US"), range(2026, 2028))
     assert {"2026-01-06", "2026-12-25", "2027-07-05"} <= set(found)
-    assert "2026-01-06" not in holiday_days(("DE",), range(2026, 2027))
+    assert "2026-01-06" not in public_holidays(("DE",), range(2026, 2027))
     for place, mend in (("XX", "XX"), ("DE-XX", "XX"), ("Germany", "such as DE")):
         with pytest.raises(ScheduleError, match=mend):
-            holiday_days((place,), range(2026, 2027))
+            public_holidays((place,), range(2026, 2027))
 
 
 @given(moments(RESTLESS), st.integers(-7200, 7200), st.sampled_from(["*/20 * * * *", "0,30 0-3 * * *"]))
