@@ -170,3 +170,9 @@ def test_the_limits_of_a_node_end_when_gossip_has_forgotten_it() -> None:
     world.leave("n3")
     world.advance(SECOND)
     assert world.store.node_limits == {"n1": A}
+
+
+def test_a_shell_without_its_line_is_refused_like_any_other_command() -> None:
+    world = started(NodeLimits(commands=("true",)))
+    world.job("unfinished", "", executor_config={"command": "/bin/sh -c"})
+    assert world.ran("unfinished") == {("", ExecutionState.SKIPPED)}

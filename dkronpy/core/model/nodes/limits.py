@@ -39,7 +39,7 @@ class AllowedCommand(NamedTuple):
         because a pattern can't predict what the shell does with them."""
         if _words_match(argv, self.words):
             return True
-        if tuple(argv[:2]) != SHELL_ARGV:
+        if len(argv) < 3 or tuple(argv[:2]) != SHELL_ARGV:
             return False
         line = argv[2]
         is_plain = _PLAIN_LINE_PATTERN.fullmatch(line) is not None
