@@ -104,9 +104,8 @@ def find_marker_fields(data: Mapping[str, Any]) -> list[str]:
         return []  # This is the case for nearly all jobs.
     fields = [f"executor_config.{name}" for name, text in config.items() if text in _MARKERS]
     for processor, options in object_or_empty(data.get("processors")).items():
-        fields += [
-            f"processors.{processor}.{name}" for name, text in object_or_empty(options).items() if text in _MARKERS
-        ]
+        given = object_or_empty(options)
+        fields += [f"processors.{processor}.{name}" for name, text in given.items() if text in _MARKERS]
     return fields
 
 
