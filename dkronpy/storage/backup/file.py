@@ -9,6 +9,7 @@ import zlib
 from codecs import BOM_UTF8
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from io import BufferedIOBase
 from pathlib import Path
 from typing import Final, Self, TypeAlias
@@ -115,7 +116,8 @@ class BackupWriter:
         return end
 
     def __exit__(self, *_: object) -> None:
-        self._raw.close()
+        with suppress(OSError):  # On a full disk, closing repeats the write that has failed.
+            self._raw.close()
         self._temp_path.unlink(missing_ok=True)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import random
+import resource
 import stat
 import tempfile
 from pathlib import Path
@@ -60,6 +61,17 @@ def test_an_interrupted_backup_keeps_the_previous_one(tmp_path: Path) -> None:
         writer.write(LINES[0])
     assert list(read_backup(path)) == LINES
     assert list(tmp_path.iterdir()) == [path]
+
+
+def test_a_full_disk_is_reported_and_leaves_nothing_behind(tmp_path: Path) -> None:
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (10, limits[1]))
+    try:
+        with pytest.raises(BackupError, match="can't write"):
+            write(tmp_path / "backup")
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_detects_any_damage(tmp_path: Path) -> None:
