@@ -301,8 +301,7 @@ class StoreHistory(History):
         self, policy: RetentionPolicy, overrides: RetentionByJob, now: TimeNs, budget: int, writer: StoreHistoryWriter
     ) -> bool:
         """Do one batch of `prune`. The first calls only read, because deleting needs the summaries of all jobs."""
-        await writer.load_more_summaries()
-        if not writer.has_all_summaries:
+        if await writer.load_more_summaries():
             return True
         default = self._cap_retention(policy)
         pruned_jobs = 0
@@ -345,7 +344,7 @@ class StoreHistory(History):
         prefix = self._keys.statistics_prefix
         with self._direct_access():
             page = await self._store.list(prefix, after=prefix + after, limit=limit)
-        return [decode_statistics(entry.value) for entry in page.entries]
+            return [decode_statistics(entry.value) for entry in page.entries]
 
     async def _record(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         # The first attempt assumes that the records are new. After a conflict, they are read first.

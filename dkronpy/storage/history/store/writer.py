@@ -72,10 +72,6 @@ class StoreHistoryWriter:
             self._merge_limits[entry.key.removeprefix(self._keys.merge_limits_prefix)] = int(entry.value)
         self.superseded = False
 
-    @property
-    def has_all_summaries(self) -> bool:
-        return self._scan_position is None
-
     def merge_limit(self, job: str) -> int:
         """Return the run id up to which the job's skipped and missed runs are merged, or -1."""
         return self._merge_limits.get(job, -1)
@@ -168,13 +164,14 @@ class StoreHistoryWriter:
         entries = await list_all(self._store, prefix, after=prefix + after, page_size=_PAGE_ENTRIES)
         return [decode_record(entry.value) for entry in entries]
 
-    async def load_more_summaries(self) -> None:
-        """Read the next records into `summaries`."""
+    async def load_more_summaries(self) -> bool:
+        """Read the next records into `summaries`, and return whether more remain."""
         if self._scan_position is None:
-            return
+            return False
         page = await self._store.list(self._keys.records_prefix, after=self._scan_position, limit=_PAGE_ENTRIES)
         self._update_summaries((None, decode_record(entry.value)) for entry in page.entries)
         self._scan_position = page.entries[-1].key if page.more else None
+        return page.more
 
     async def flush(self) -> None:
         """Commit the waiting changes."""

@@ -339,6 +339,14 @@ async def test_damage_is_reported() -> None:
                 await work
 
 
+async def test_damaged_statistics_are_reported() -> None:
+    store = MemoryStore()
+    async with opened(store) as history:
+        await store.commit([], [Put("dkron:history/figures/a", b"x")])
+        with pytest.raises(HistoryError, match="a record is damaged"):
+            await history.list_statistics()
+
+
 async def test_calls_fail_after_closing() -> None:
     store = MemoryStore()
     history = StoreHistory(store, "dkron")
