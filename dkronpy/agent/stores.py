@@ -94,6 +94,15 @@ def make_history(
         raise StartError(f"history: {error}") from error
 
 
+async def open_database(stack: AsyncExitStack, settings: Settings, database: Store | History) -> None:
+    """Open a store or a history until the stack is closed. Raises StartError."""
+    try:
+        await database.open()
+    except (StoreError, HistoryError, OSError) as error:
+        raise make_open_error(settings, error) from error
+    stack.push_async_callback(database.close)
+
+
 @asynccontextmanager
 async def open_history(settings: Settings) -> AsyncGenerator[History]:
     """Open just the history, to read it. Raises StartError."""
@@ -103,14 +112,9 @@ async def open_history(settings: Settings) -> AsyncGenerator[History]:
     store = make_store(settings)
     history = make_history(settings, store)
     async with AsyncExitStack() as stack:
-        try:
-            if settings.history == "store":
-                await store.open()
-                stack.push_async_callback(store.close)
-            await history.open()
-            stack.push_async_callback(history.close)
-        except (StoreError, HistoryError, OSError) as error:
-            raise make_open_error(settings, error) from error
+        if settings.history == "store":
+            await open_database(stack, settings, store)
+        await open_database(stack, settings, history)
         yield history
 
 

@@ -13,7 +13,6 @@ from aiohttp import web
 from dkronpy import __version__
 from dkronpy.agent import leaving, startup
 from dkronpy.agent.agent import BackgroundTask
-from dkronpy.agent.features import FEATURES
 from dkronpy.agent.listening import NodeCertificates, listen
 from dkronpy.agent.metrics import AgentWithMetrics
 from dkronpy.agent.server.context import ServerContext
@@ -72,7 +71,6 @@ class ServerAgent(AgentWithMetrics):
             self._publish_tags,
             Dialer(self.session, self._certificates.rpc),
             self._diagnostics,
-            FEATURES,
         )
         self._server = Server(context)
         self._replication = self._server.replication

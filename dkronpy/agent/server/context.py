@@ -13,7 +13,6 @@ from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.node.node import Node
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.features.feature import Feature
 
 
 class ServerContext(NamedTuple):
@@ -30,4 +29,3 @@ class ServerContext(NamedTuple):
     publish_tags: Callable[[], None]
     dialer: Dialer
     diagnostics: NodeDiagnostics
-    features: Sequence[type[Feature]]

@@ -11,6 +11,7 @@ from typing import Any
 
 from aiohttp import web
 
+from dkronpy.agent.features import FEATURES
 from dkronpy.agent.server.candidacy import Candidacy
 from dkronpy.agent.server.clock import ServerClock
 from dkronpy.agent.server.context import ServerContext
@@ -106,7 +107,7 @@ class Server:
             failing_store_members=storage.list_failing_members,
             closed_ports=diagnostics.reachability.others.closed,
         )
-        self.features = host.build(context.features)
+        self.features = host.build(FEATURES)
         # A feature can put all scheduling on hold, as a standby cluster does.
         holders = (feature.holder for feature in self.features if feature.holder is not None)
         self._suspension: FireSuspension = next(holders, FireSuspension())

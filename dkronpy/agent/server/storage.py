@@ -13,9 +13,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from dkronpy.agent.features import FEATURE_KINDS, FEATURES
 from dkronpy.agent.server.audit_archive import AuditArchive
 from dkronpy.agent.server.context import ServerContext
-from dkronpy.agent.stores import load_store_key, make_history, make_open_error, make_store
+from dkronpy.agent.stores import load_store_key, make_history, make_open_error, make_store, open_database
 from dkronpy.cluster.config import Backend
 from dkronpy.cluster.leader.maintenance import AuditArchiver, index_outputs, output_limit, prune_history
 from dkronpy.cluster.replication import peer_probe
@@ -54,7 +55,7 @@ class ServerStorage:
         self._is_leader = is_leader
         self._other_keys = KeyMismatchTracker(lambda: gossip.key_mismatches)
         initial = context.settings()
-        keys = Keys(initial.keyspace, (kind for feature in context.features for kind in feature.kinds))
+        keys = Keys(initial.keyspace, FEATURE_KINDS)
         embedded = None
         if initial.backend is Backend.EMBEDDED:
             embedded = ReplicationContext(initial, context.nodes, gossip.keys, now, self._other_keys)
@@ -92,7 +93,7 @@ class ServerStorage:
             now,
             SecretCipher(self._list_shared_keys, lambda: self._local_key),
             None if self.audit_archive is None else self.audit_archive.add,
-            [hooks for feature in context.features for hooks in feature.write_hooks],
+            [hooks for feature in FEATURES for hooks in feature.write_hooks],
         )
         self.is_joining = False
         """Whether this server has started without a store, and has not loaded the cluster's data yet."""
@@ -107,10 +108,8 @@ class ServerStorage:
                 stack.push_async_callback(self.replication.close)
                 await self.replication.open(self._context.dialer)
                 self.is_joining = self.replication.context.membership.stage is StoreStage.NEW
-            await self.store.open()
-            stack.push_async_callback(self.store.close)
-            await self.history.open()
-            stack.push_async_callback(self.history.close)
+            await open_database(stack, settings, self.store)
+            await open_database(stack, settings, self.history)
         except ReplicationError as error:
             raise StartError(str(error)) from error
         except (StoreError, HistoryError, OSError) as error:

@@ -234,20 +234,13 @@ def _parse_arguments(command: str, arguments: Sequence[str]) -> tuple[Path, Sett
 
 async def _with_storage(settings: Settings, work: _StorageWork[_T], store: Store | None = None) -> _T:
     """Open the configured history and store (or else `store`, if given), and call `work` with them."""
-    from dkronpy.agent.stores import make_history, make_open_error, make_store
-    from dkronpy.storage.history.contract import HistoryError
-    from dkronpy.storage.store.contract import StoreError
+    from dkronpy.agent.stores import make_history, make_store, open_database
 
     async with AsyncExitStack() as stack:
         store = store or make_store(settings)
         history = make_history(settings, store)
-        try:
-            await store.open()
-            stack.push_async_callback(store.close)
-            await history.open()
-            stack.push_async_callback(history.close)
-        except (StoreError, HistoryError, OSError) as error:
-            raise make_open_error(settings, error) from error
+        await open_database(stack, settings, store)
+        await open_database(stack, settings, history)
         return await work(store, history)
 
 
