@@ -74,11 +74,11 @@ class AsyncTransport:
         """Open a streamed response."""
         try:
             response = await self._get_session().get(self.url + path, params=query, headers={"Accept": accept})
+            refusal = await response.read() if response.status != 200 else b""
         except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error, self._tls) from error
         async with response:
-            if response.status != 200:
-                check(response.status, response.reason, await response.read())
+            check(response.status, response.reason, refusal)
             yield AsyncStream(self, response)
 
     async def line(self, response: ClientResponse) -> bytes:

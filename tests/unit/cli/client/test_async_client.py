@@ -145,6 +145,20 @@ async def test_missing_and_slow_servers() -> None:
         await closed.wait()
 
 
+async def test_a_refusal_of_a_stream_that_breaks_off() -> None:
+    async def break_off(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 100\r\n\r\nthe begin")
+        writer.close()
+
+    async with (
+        await asyncio.start_server(break_off, "127.0.0.1", 0) as proxy,
+        AsyncClient(f"http://127.0.0.1:{proxy.sockets[0].getsockname()[1]}") as client,
+    ):
+        with pytest.raises(Unreachable, match="cannot reach"):
+            await anext(client.output("a", "5-1-n1"))
+
+
 @pytest.mark.parametrize("url", ["cron.example.com", "http://a:b@c", "http://a?b"])
 def test_invalid_addresses(url: str) -> None:
     with pytest.raises(ValueError, match="URL"):
