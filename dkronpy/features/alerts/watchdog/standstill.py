@@ -241,4 +241,7 @@ class StandstillReporter:
 
     def _forget(self) -> None:
         self._reset()
-        self.path.unlink(missing_ok=True)
+        try:
+            self.path.unlink(missing_ok=True)
+        except OSError as error:  # on a read-only disk, even if there is no such file
+            log.warning("can't delete %s: %s", self.path, error)

@@ -246,3 +246,13 @@ async def test_the_end_names_what_people_were_told_even_if_the_reason_changes(wo
     await world.pass_time(30 * MINUTE)
     assert world.alarm is not None
     assert world.alarm.text == Mentions("s3 leads")
+
+
+async def test_the_end_is_recorded_although_the_file_cannot_be_changed(world: World) -> None:
+    world.servers["s1"].path.mkdir()
+    world.all_see(DOWN)
+    await world.pass_time(30 * MINUTE)
+    world.all_see(None)
+    await world.pass_time(30 * MINUTE)
+    assert world.alarm is not None
+    assert len(world.messages) == 2
