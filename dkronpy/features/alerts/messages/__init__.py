@@ -1,3 +1,1 @@
 """Turns notifications about jobs and the cluster into messages, and delivers them by mail, chat or pager."""
-
-from __future__ import annotations

@@ -22,6 +22,7 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model import channel_services
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.channel_services import MAX_URL_CHARS, ServiceUrl, validate_http_url
+from dkronpy.util.plain_text import join_with_and
 
 MAX_RULES: Final = 50
 MAX_RECEIVERS: Final = 50
@@ -224,9 +225,8 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     def check(self) -> None:
         given = [name for name in CHANNEL_KINDS if getattr(self, name)]
         if len(given) != 1:
-            *others, last = CHANNEL_KINDS
             instead = f", not {' and '.join(given)}" if given else ""
-            raise ValueError(f"must have exactly one of {', '.join(others)} and {last}{instead}")
+            raise ValueError(f"must have exactly one of {join_with_and([*CHANNEL_KINDS])}{instead}")
         if self.notifier_config and not self.notifier:
             raise ValueError("has notifier_config without a notifier: write its name in notifier")
 

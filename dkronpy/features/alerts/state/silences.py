@@ -7,7 +7,9 @@ from typing import Final
 
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.names import matches_any_pattern
-from dkronpy.core.planner.timing.exclusions import cached_blackout_spans
+from dkronpy.core.planner.timing.exclusions import blackout_spans, cached_blackout_spans
+from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.util.prefix_index import PrefixIndex, prefix_of
@@ -92,6 +94,16 @@ def find_active_silence(
     """Return a silence that holds back a message about this job, these nodes and this channel now."""
     covering = (silence for silence in silences if silence.covers(job, nodes, channel))
     return next((silence for silence in covering if silent_until(silence, now) is not None), None)
+
+
+def find_blackout_errors(times: tuple[Blackout, ...], field: str) -> list[tuple[str, str]]:
+    """Return the errors in a silence's windows or a channel's quiet times, which a user has written in `field`."""
+    try:
+        check_rule_budget({"": " ".join(each.schedule for each in times)})
+        blackout_spans(times, "")
+    except ScheduleError as error:
+        return [(field + error.field.removeprefix("blackouts"), str(error))]
+    return []
 
 
 def quiet_until(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs:

@@ -11,15 +11,13 @@ from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.model.auth.roles import matches_any
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.references import unknown_channel_message
-from dkronpy.core.planner.timing.exclusions import blackout_spans
-from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.values.differences import MASK, Concealed, FieldValues, flatten_fields
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.alerts.model import channel_secrets
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, notifier_problems
 from dkronpy.features.alerts.model.channel_secrets import ChannelSecrets, secret_destination
+from dkronpy.features.alerts.state.silences import find_blackout_errors
 from dkronpy.storage.catalog.cascade import plan_cascade
 from dkronpy.storage.catalog.writers.secrets import (
     NO_KEY_MESSAGE,
@@ -163,9 +161,8 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
             fix = "select the team's jobs with a rule, or use a channel whose name fits no role's jobs"
             yield "receives", f"would send the jobs of all teams to a channel of role {min(roles)!r}: {fix}"
 
-    async def delete(self, name: str, *, by: str) -> ChannelRecord | None:
-        """Delete a channel with its silences, and return the deleted record, or None if there was none. Raises an error
-        if jobs or other channels still name the channel."""
+    async def delete(self, name: str, *, by: str) -> None:
+        """Delete a channel with its silences. Raises an error if jobs or other channels still name the channel."""
 
         def check(_: ChannelRecord | None) -> None:
             jobs = {user: job.value for user, job in self._mirror.jobs.items() if name in job.value.notify.channels}
@@ -183,8 +180,7 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
             dependent = plan_cascade(self._mirror, name, self._mirror.table(CHANNELS), lambda cycle: cycle.channel)
             return await self._commit_deletion([*guards, dependencies], operations, dependent, by)
 
-        old, _ = await self._put(name, check, by=by, commit=commit)
-        return old
+        await self._put(name, check, by=by, commit=commit)
 
 
 def _escalation_targets(channel: Channel) -> tuple[str, ...]:
@@ -201,9 +197,6 @@ def parse_channel(name: str, data: Mapping[str, Any]) -> Channel:
         raise SpecError([(f"escalate.to.{targets.index(name)}", problem)])
     if channel.notifier and (problems := notifier_problems(channel.notifier, channel.notifier_config)):
         raise SpecError([*problems])
-    try:
-        check_rule_budget({"": " ".join(each.schedule for each in channel.quiet)})
-        blackout_spans(channel.quiet, "")
-    except ScheduleError as error:
-        raise SpecError([(f"quiet{error.field.removeprefix('blackouts')}", str(error))]) from None
+    if errors := find_blackout_errors(channel.quiet, "quiet"):
+        raise SpecError(errors)
     return channel

@@ -16,16 +16,13 @@ from dkronpy.core.model.auth.credentials import AcknowledgeLink
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.records import IdempotentRequest
-from dkronpy.core.planner.timing.exclusions import blackout_spans
-from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES, required_channels, required_jobs
 from dkronpy.features.alerts.model.silence import AcknowledgeSpec, Silence, SilenceSpec
-from dkronpy.features.alerts.state.silences import is_over
+from dkronpy.features.alerts.state.silences import find_blackout_errors, is_over
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
@@ -108,16 +105,13 @@ class SilenceWriter(Writer):
 
         return await self._add(make, by)
 
-    async def delete(self, id: str, *, by: str) -> Silence | None:
-        """End a silence, and return it as it was; None if there is none."""
-
+    async def delete(self, id: str, *, by: str) -> None:
         def audit(old: Silence | None, _: None) -> Put:
             assert old is not None, "only a change is audited"
             detail = _summarize(old)
             return self._audit(by, AuditAction.DELETED, ObjectKind.SILENCE, old.job, detail=detail, old={"id": id})
 
-        old, _ = await self._update(SILENCES, id, lambda _: None, audit)
-        return old
+        await self._update(SILENCES, id, lambda _: None, audit)
 
     async def _add(self, make: Callable[[TimeNs], Silence], by: str) -> tuple[str, Silence]:
         """Store the silence that `make` returns for the current time. The commit checks and rewrites the key
@@ -208,13 +202,9 @@ def _count_wildcards(silences: Iterable[Silence]) -> int:
 
 def _time_errors(silence: Silence, now: TimeNs) -> Iterator[tuple[str, str]]:
     """Yield an error if a silence would never apply."""
-    try:
-        check_rule_budget({"": " ".join(each.schedule for each in silence.windows)})
-        blackout_spans(silence.windows, "")
-    except ScheduleError as error:
-        yield f"windows{error.field.removeprefix('blackouts')}", str(error)
-        return
-    if silence.until is not None and silence.until <= now:
+    if errors := find_blackout_errors(silence.windows, "windows"):
+        yield from errors
+    elif silence.until is not None and silence.until <= now:
         yield "until", f"has passed: write a time after {format_rfc3339(now)[:19]}Z"
     elif is_over(silence, now):
         yield "windows", "none of them lies between now and the end of the silence: correct their times"

@@ -141,11 +141,18 @@ async def _write_some(writes: Mapping[str, _Write]) -> str | None:
     """Write one pass's share of the alarms, the rarest kinds first. Stop at the first error, and return it."""
     counts = Counter(map(_kind_of, writes))
     for name in sorted(writes, key=lambda name: counts[_kind_of(name)])[:MAX_WRITES_PER_PASS]:
-        try:
-            async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
-                await writes[name]()
-        except (StoreError, TimeoutError) as error:
-            return str(error) or "the store does not answer"
+        if error := await try_write(writes[name]()):
+            return error
+    return None
+
+
+async def try_write(write: Awaitable[None]) -> str | None:
+    """Wait for a write to the store for a limited time. Return why it has failed, or None."""
+    try:
+        async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
+            await write
+    except (StoreError, TimeoutError) as error:
+        return str(error) or "the store does not answer"
     return None
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -19,11 +18,10 @@ from dkronpy.features.alerts.kinds import SINGLE_NODE_JOBS
 from dkronpy.features.alerts.model import untagged
 from dkronpy.features.alerts.model.untagged import UNTAGGED_ALARM, SingleNodeJobs, is_single_node, is_untagged
 from dkronpy.features.alerts.store.alarms import AlarmWriter
-from dkronpy.features.alerts.watchdog.alarms import WRITE_TIMEOUT_SECONDS
+from dkronpy.features.alerts.watchdog.alarms import try_write
 from dkronpy.features.alerts.watchdog.cluster_faults import MAX_LISTED_DUPLICATE_JOBS
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange
-from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.plain_text import join_names
 
 log = logging.getLogger(__name__)
@@ -79,12 +77,9 @@ class GrowthWatcher:
             self._mark_all_jobs()
         # An empty record says that the existing jobs were created for a cluster of several nodes.
         began_with_several = record is None and not alone and self.is_leader()
-        if began_with_several or self._newest_created > (record or SingleNodeJobs()).alone:
-            try:
-                async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
-                    await self.alarms.record_single_node_jobs(self._newest_created)
-            except (StoreError, TimeoutError) as error:
-                log.debug("can't record which jobs were made for one node; trying again: %r", error)
+        is_outdated = began_with_several or self._newest_created > (record or SingleNodeJobs()).alone
+        if is_outdated and (error := await try_write(self.alarms.record_single_node_jobs(self._newest_created))):
+            log.debug("can't record which jobs were made for one node; trying again: %s", error)
 
     def find_faults(self) -> dict[str, Fault]:
         """Return a fault, keyed by its alarm's name, if single-node jobs now run more than once."""

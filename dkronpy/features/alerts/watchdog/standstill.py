@@ -24,9 +24,8 @@ from dkronpy.features.alerts.model.notification import Alarm, Notification, Noti
 from dkronpy.features.alerts.state.outbox import DeliveryResult
 from dkronpy.features.alerts.state.recipients import cluster_recipients
 from dkronpy.features.alerts.store.alarms import AlarmWriter
-from dkronpy.features.alerts.watchdog.alarms import WRITE_TIMEOUT_SECONDS
+from dkronpy.features.alerts.watchdog.alarms import try_write
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.store.contract import StoreError
 
 log = logging.getLogger(__name__)
 
@@ -179,11 +178,8 @@ class StandstillReporter:
             return
         ended = self.now() - int((clock - self._working_since) * SECOND)
         alarm = Alarm(self._reason, self._since, self.server_name, ended=ended, title=self._reason)
-        try:
-            async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
-                await self.alarms.raise_alarm(STANDSTILL_ALARM, alarm)
-        except (StoreError, TimeoutError) as error:
-            log.warning("can't yet record that scheduling has resumed: %s", str(error) or "the store does not answer")
+        if error := await try_write(self.alarms.raise_alarm(STANDSTILL_ALARM, alarm)):
+            log.warning("can't yet record that scheduling has resumed: %s", error)
             return
         self._broadcast_event(StandstillEventType.OVER)
         self._forget()
