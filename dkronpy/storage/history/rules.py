@@ -60,7 +60,7 @@ def should_keep_stored(old: Execution, new: Execution) -> bool:
     """Return whether the stored record `old` stays when `new`, with the same key, is written."""
     if new.is_recalled and old.state in ENDED_STATES and old.state is not ExecutionState.LOST:
         return True  # the store went back to older data, but the history did not
-    return old == new or not may_replace(new.state, old.state) or covers(old, new) or _is_incomplete(new, old)
+    return old == new or precedence(new.state) < precedence(old.state) or covers(old, new) or _is_incomplete(new, old)
 
 
 def _is_incomplete(new: Execution, old: Execution) -> bool:
@@ -69,11 +69,11 @@ def _is_incomplete(new: Execution, old: Execution) -> bool:
     return new in (old.without_details, msgspec.structs.replace(old, ended_by="", spool="", replaced=(), declined=()))
 
 
-def may_replace(new: ExecutionState, old: ExecutionState) -> bool:
-    """Return whether a record in state `new` may replace one in state `old` with the same key."""
-    if not old.is_final:
-        return True
-    return new.is_final and (new is not ExecutionState.LOST or old is ExecutionState.LOST)
+def precedence(state: ExecutionState) -> int:
+    """Rank a state. A record only replaces a record whose state has the same or a lower rank."""
+    if state is ExecutionState.LOST:
+        return 1
+    return 2 if state.is_final else 0
 
 
 def end_time(execution: Execution) -> TimeNs | None:

@@ -29,46 +29,6 @@ from dkronpy.util.tasks import wait_for_event
 
 # ---- The client of a MongoDB server. It manages its connections itself.
 
-_TLS_OPTION_NAMES: Final = TlsOptionNames("tlsCAFile", "tlsCertificateKeyFile", "", "tlsCertificateKeyFilePassword")
-
-
-class MongoServer:
-    """Connects to the server at a URI. A pymongo client keeps the password and the certificates that it was created
-    with, so the client is replaced when they change."""
-
-    def __init__(self, dsn: str, password: PasswordSource) -> None:
-        self._dsn = dsn
-        self._password = password
-        extra_options = {name.lower(): value for name, value in parse_qsl(dsn.partition("?")[2])}
-        self._tls = {name: extra_options[name.lower()] for name in _TLS_OPTION_NAMES if name.lower() in extra_options}
-        self._secrets: tuple[object, ...] = ()
-        self._client: _MongoClient | None = None
-
-    async def connect(self) -> Database:
-        """Return the URI's database, after checking that the server responds."""
-        password, versions = await asyncio.to_thread(self._read_files)
-        secrets = (password, *versions)
-        if self._client is None or self._secrets != secrets:
-            # The files are checked first, because pymongo's errors don't name the file.
-            load_tls_files(SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS_OPTION_NAMES)
-            outdated = self._client
-            self._client = _MongoClient(self._dsn, password)
-            self._secrets = secrets
-            if outdated is not None:
-                await outdated.close()
-        database = self._client.database
-        await database.command("ping")
-        return database
-
-    def _read_files(self) -> tuple[str | None, list[FileVersion]]:
-        return self._password(), [file_version(self._tls[name]) for name in _TLS_OPTION_NAMES[:2] if name in self._tls]
-
-    async def close(self) -> None:
-        client = self._client
-        self._client = None
-        if client is not None:
-            await client.close()
-
 
 class _MongoClient:
     def __init__(self, dsn: str, password: str | None) -> None:
@@ -125,13 +85,17 @@ class _Heartbeats(monitoring.ServerHeartbeatListener):
 
 # ---- The history in MongoDB.
 
+_TLS_OPTION_NAMES: Final = TlsOptionNames("tlsCAFile", "tlsCertificateKeyFile", "", "tlsCertificateKeyFilePassword")
 _ACCESS_DENIED_CODES: Final = frozenset({13, 18, 8000})
 _DISK_FULL_CODES: Final = frozenset({14031, 16020})
 
 
 class MongoHistory(ServerHistory[Database]):
     """A history in a database of its own, `mongodb://USER:PASSWORD@HOST:PORT/DATABASE`, with the options of MongoDB's
-    URIs (`replicaSet`, `tls`, `tlsCAFile`, ...). Raises ValueError for an invalid URI."""
+    URIs (`replicaSet`, `tls`, `tlsCAFile`, ...). Raises ValueError for an invalid URI.
+
+    A pymongo client keeps the password and the certificates that it was created with, so the client is replaced when
+    they change."""
 
     def __init__(
         self, dsn: str, *, password: PasswordSource = use_url_password, output_limit: OutputLimit = keep_whole_output
@@ -142,19 +106,43 @@ class MongoHistory(ServerHistory[Database]):
                 parse_uri(dsn, validate=True)
         except (errors.InvalidURI, errors.ConfigurationError, ValueError, OSError) as error:
             raise ValueError(f"not a MongoDB URI: {error}") from error
-        self._server = MongoServer(dsn, password)
+        self._dsn = dsn
+        self._password = password
+        extra_options = {name.lower(): value for name, value in parse_qsl(dsn.partition("?")[2])}
+        self._tls = {name: extra_options[name.lower()] for name in _TLS_OPTION_NAMES if name.lower() in extra_options}
+        self._secrets: tuple[object, ...] = ()
+        self._client: _MongoClient | None = None
         self._interrupted = True
         """Whether the last write may have been interrupted."""
 
     async def _connect(self) -> Database:
-        return await self._server.connect()
+        """Return the URI's database, after checking that the server responds."""
+        password, versions = await asyncio.to_thread(self._read_files)
+        secrets = (password, *versions)
+        if self._client is None or self._secrets != secrets:
+            # The files are checked first, because pymongo's errors don't name the file.
+            load_tls_files(SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS_OPTION_NAMES)
+            outdated = self._client
+            self._client = _MongoClient(self._dsn, password)
+            self._secrets = secrets
+            if outdated is not None:
+                await outdated.close()
+        database = self._client.database
+        await database.command("ping")
+        return database
+
+    def _read_files(self) -> tuple[str | None, list[FileVersion]]:
+        return self._password(), [file_version(self._tls[name]) for name in _TLS_OPTION_NAMES[:2] if name in self._tls]
 
     def _drop(self, connection: Database) -> None:
         """Do nothing: the client keeps its connections."""
 
     async def close(self) -> None:
         await super().close()
-        await self._server.close()
+        client = self._client
+        self._client = None
+        if client is not None:
+            await client.close()
 
     async def _migrate(self, connection: Database) -> None:
         schema = await connection["dkron_history"].find_one({"_id": "schema"})

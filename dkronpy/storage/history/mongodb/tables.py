@@ -22,7 +22,7 @@ from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
 from dkronpy.storage.history.mongodb.schema import EXTERNAL_ID_FIELD, MongoAuditLog
-from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds
+from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds, precedence
 from dkronpy.storage.history.tables import DayChange, Extent, Piece, States, Tables
 
 Database = AsyncDatabase[dict[str, Any]]
@@ -323,19 +323,12 @@ def execution_document(execution: Execution) -> Document:
         "state": execution.state.value,
         "ended": end_time(execution),
         "size": execution.output_size,
-        "weight": _precedence(execution.state),
+        "weight": precedence(execution.state),
         "record": _encode(execution),
     }
     if execution.reported:
         document[EXTERNAL_ID_FIELD] = execution.reported
     return document
-
-
-def _precedence(state: ExecutionState) -> int:
-    """Rank a state. A record only replaces a record whose state has the same or a lower rank."""
-    if state is ExecutionState.LOST:
-        return 1
-    return 2 if state.is_final else 0
 
 
 def _id(key: ExecutionKey) -> str:

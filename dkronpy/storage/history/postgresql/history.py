@@ -125,52 +125,6 @@ _PLANNER_SETTINGS: Final = {"seq_page_cost": "0.01", "random_page_cost": "0.01"}
 read many times as many rows if they probably lie together on the disk."""
 
 
-class PostgresServer:
-    """Connects to the server at a URL.
-
-    A pooler may serve each transaction over another session, which other clients share. So the settings and prepared
-    statements of a session are only used on a direct connection. Settings are never sent while connecting, because
-    PgBouncer rejects or drops them."""
-
-    def __init__(self, dsn: str, password: PasswordSource) -> None:
-        self._dsn, settings = split_session_settings(dsn)
-        self._files = dict(parse_qsl(self._dsn.partition("?")[2]))
-        settings = _PLANNER_SETTINGS | settings
-        values = ", ".join(f"({_quote_literal(name)}, {_quote_literal(value)})" for name, value in settings.items())
-        self._settings = f"FROM (VALUES {values}) AS setting (name, value)"
-        self._password = password
-        self.is_pooled = False
-        """Whether a pooler has been noticed."""
-
-    @property
-    def begin_sql(self) -> str:
-        """The SQL that begins a transaction with the settings."""
-        return f"BEGIN; SELECT set_config(name, value, true) {self._settings}" if self.is_pooled else "BEGIN"
-
-    async def connect(self) -> Connection:
-        if not self.is_pooled:
-            connection = await self._open_connection()
-            # This condition only holds on a direct connection, because a pooler hides the id of the server's process.
-            direct = f"WHERE pg_backend_pid() = {connection.get_server_pid()}"
-            try:
-                status = await connection.execute(f"SELECT set_config(name, value, false) {self._settings} {direct}")
-            except BaseException:
-                connection.terminate()
-                raise
-            if status != "SELECT 0":
-                return connection
-            connection.terminate()
-            self.is_pooled = True
-        return await self._open_connection(statement_cache_size=0)
-
-    async def _open_connection(self, **options: int) -> Connection:
-        # Check the files first: asyncpg's errors don't name the file, and a hanging file would block the event loop.
-        await asyncio.to_thread(load_tls_files, SSLContext(PROTOCOL_TLS_CLIENT), self._files)
-        password = await asyncio.to_thread(self._password)
-        settings = {"application_name": "dkronpy"}
-        return await asyncpg.connect(self._dsn, password=password, server_settings=settings, **options)
-
-
 def split_session_settings(dsn: str) -> tuple[str, dict[str, str]]:
     """Split a URL into the URL without the session's settings, and these settings."""
     address, _, query = dsn.partition("?")
@@ -208,22 +162,58 @@ _CLOSED_ERRORS: Final = (asyncpg.InterfaceError, asyncpg.InternalClientError)
 class PostgresHistory(ServerHistory[Connection]):
     """A history in a database of its own, or in a schema of its own (`?search_path=NAME`).
 
-    `dsn` is `postgresql://USER:PASSWORD@HOST:PORT/DATABASE` with libpq's options, such as `sslmode`."""
+    `dsn` is `postgresql://USER:PASSWORD@HOST:PORT/DATABASE` with libpq's options, such as `sslmode`.
+
+    A pooler may serve each transaction over another session, which other clients share. So the settings and prepared
+    statements of a session are only used on a direct connection. Settings are never sent while connecting, because
+    PgBouncer rejects or drops them."""
 
     def __init__(
         self, dsn: str, *, password: PasswordSource = use_url_password, output_limit: OutputLimit = keep_whole_output
     ) -> None:
         super().__init__(output_limit)
-        self._server = PostgresServer(dsn, password)
+        self._dsn, settings = split_session_settings(dsn)
+        self._files = dict(parse_qsl(self._dsn.partition("?")[2]))
+        settings = _PLANNER_SETTINGS | settings
+        values = ", ".join(f"({_quote_literal(name)}, {_quote_literal(value)})" for name, value in settings.items())
+        self._settings = f"FROM (VALUES {values}) AS setting (name, value)"
+        self._password = password
+        self._is_pooled = False
+        """Whether a pooler has been noticed."""
+
+    @property
+    def _begin_sql(self) -> str:
+        """The SQL that begins a transaction with the settings."""
+        return f"BEGIN; SELECT set_config(name, value, true) {self._settings}" if self._is_pooled else "BEGIN"
 
     async def _connect(self) -> Connection:
-        return await self._server.connect()
+        if not self._is_pooled:
+            connection = await self._open_connection()
+            # This condition only holds on a direct connection, because a pooler hides the id of the server's process.
+            direct = f"WHERE pg_backend_pid() = {connection.get_server_pid()}"
+            try:
+                status = await connection.execute(f"SELECT set_config(name, value, false) {self._settings} {direct}")
+            except BaseException:
+                connection.terminate()
+                raise
+            if status != "SELECT 0":
+                return connection
+            connection.terminate()
+            self._is_pooled = True
+        return await self._open_connection(statement_cache_size=0)
+
+    async def _open_connection(self, **options: int) -> Connection:
+        # Check the files first: asyncpg's errors don't name the file, and a hanging file would block the event loop.
+        await asyncio.to_thread(load_tls_files, SSLContext(PROTOCOL_TLS_CLIENT), self._files)
+        password = await asyncio.to_thread(self._password)
+        settings = {"application_name": "dkronpy"}
+        return await asyncpg.connect(self._dsn, password=password, server_settings=settings, **options)
 
     def _drop(self, connection: Connection) -> None:
         connection.terminate()
 
     async def _migrate(self, connection: Connection) -> None:
-        await connection.execute(self._server.begin_sql)
+        await connection.execute(self._begin_sql)
         if await find_missing_changes(connection):
             # Another server may be making the same changes, so take the lock and check again. That needs a new
             # transaction, because this one has cached which tables are missing and may not see new tables.
@@ -236,10 +226,10 @@ class PostgresHistory(ServerHistory[Connection]):
 
     @asynccontextmanager
     async def _read_context(self, connection: Connection) -> AsyncGenerator[None]:
-        if not self._server.is_pooled:
+        if not self._is_pooled:
             yield
             return
-        await connection.execute(self._server.begin_sql)
+        await connection.execute(self._begin_sql)
         yield
         await connection.execute("COMMIT")
 
@@ -247,7 +237,7 @@ class PostgresHistory(ServerHistory[Connection]):
         return PostgresTables(PostgresConnection(connection), indexed=self._indexed)
 
     async def _begin(self, connection: Connection) -> None:
-        await connection.execute(f"{self._server.begin_sql}; {_WRITE_LOCK_SQL}")
+        await connection.execute(f"{self._begin_sql}; {_WRITE_LOCK_SQL}")
 
     async def _commit(self, connection: Connection) -> None:
         await connection.execute("COMMIT")

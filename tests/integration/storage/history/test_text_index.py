@@ -12,6 +12,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.storage.history.changes import write_executions
 from dkronpy.storage.history.contract import (
     ExecutionQuery,
     PagePosition,
@@ -20,7 +21,6 @@ from dkronpy.storage.history.contract import (
     encode_position,
 )
 from dkronpy.storage.history.output import store_chunks
-from dkronpy.storage.history.recording import write_executions
 from dkronpy.storage.history.search import SearchCriteria, filter_executions, search
 from dkronpy.storage.history.sql.tables import SqlTables
 from dkronpy.storage.history.sqlite.history import SqliteConnection, SqliteHistory, _run_without_loop

@@ -219,12 +219,12 @@ async def test_mongodb_gets_a_new_client_when_the_password_changes(tmp_path: Pat
     history = MongoHistory(url, password=options.current_password)
     await history.open()
     await history.write([ran("a", T0)], [])
-    client = history._server._client
+    client = history._client
     history._connections.drop_idle()
     assert await history.count(ExecutionQuery()) == 1
-    assert history._server._client is client
+    assert history._client is client
     password.write_text("two")
     history._connections.drop_idle()
     assert await history.count(ExecutionQuery()) == 1
-    assert history._server._client is not client
+    assert history._client is not client
     await history.close()
