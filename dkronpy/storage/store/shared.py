@@ -4,12 +4,12 @@ watching, so that each backend only has to connect, read and commit."""
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import AsyncExitStack, aclosing
 from typing import Generic, TypeVar
 
 from dkronpy.storage.store.contract import Store, StoreAccess, StoreEvent, StoreUnavailableError
-from dkronpy.storage.store.watches import Watches
+from dkronpy.storage.store.watches import ChangeLog, Watches
 
 T = TypeVar("T")
 
@@ -49,8 +49,11 @@ class SharedStore(Store, Generic[T]):
 class ChangeLogStore(SharedStore[T]):
     """A shared store whose service has no suitable watches. Each commit adds to a `ChangeLog`, which watches read."""
 
-    _watches: Watches
-    """The reader of the change log. `_connect` must set it."""
+    def _serve_watches(self, cleanup: AsyncExitStack, changes: ChangeLog, written_revision: Callable[[], int]) -> None:
+        """`_connect` must call this. When the store closes, the watches first deliver its own commits, the newest of
+        which has the `written_revision`."""
+        self._watches = Watches(changes, self._access.resume_timeout)
+        cleanup.push_async_callback(lambda: self._watches.close(written_revision(), self._access.timeout))
 
     async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
         self._require_open()

@@ -20,7 +20,6 @@ from dkronpy.storage.store.consul.members import ConsulMembers
 from dkronpy.storage.store.consul.transactions import KvPair, Op, TransactionRejectedError
 from dkronpy.storage.store.contract import Guard, Operation, Page, Put, Store, StoreAccess, StoreEntry, StoreOptions
 from dkronpy.storage.store.shared import ChangeLogStore
-from dkronpy.storage.store.watches import Watches
 from dkronpy.util.tls.outgoing import reloading_context
 
 _DATA_PREFIX: Final = f"{ROOT_PREFIX}keys/"
@@ -51,8 +50,7 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         log = ConsulLog(endpoints)
         await log.open()
         self._members = ConsulMembers(endpoints, self._addresses)
-        self._watches = Watches(log, self._access.resume_timeout)
-        cleanup.push_async_callback(lambda: self._watches.close(self._written_revision, self._access.timeout))
+        self._serve_watches(cleanup, log, lambda: self._written_revision)
         cleanup.push_async_callback(self._commits.finish)
         return log
 

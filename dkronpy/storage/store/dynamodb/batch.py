@@ -138,7 +138,7 @@ class TransactionAttempt:
     """One attempt to write a batch of commits as a transaction. It expects the head to be at the revision `before` and
     moves the head to `revision`. `revisions` has the revision of each commit, in order."""
 
-    def __init__(self, commits: Sequence[WaitingCommit], parts: Sequence[str], before: int) -> None:
+    def __init__(self, commits: Sequence[WaitingCommit], before: int) -> None:
         self.token = secrets.token_hex(16)
         """The transaction's id, which its log item stores. DynamoDB carries out only one transaction per token."""
         self.before = before
@@ -147,7 +147,6 @@ class TransactionAttempt:
         self.events: list[tuple[StoreEvent, ...]] = []
         self.may_be_written = False
         """Whether DynamoDB may have carried out the transaction without this process knowing."""
-        self._parts = parts
         for commit in commits:
             events: list[StoreEvent] = []
             revision = (transaction_number(before) + 1) * REVISIONS_PER_TRANSACTION + len(self.events)
@@ -163,8 +162,8 @@ class TransactionAttempt:
         self._written = {event.key: event.revision for events in self.events for event in events}
         self._items = self._build_head_items()
         self._head_item_count = len(self._items)
-        owners = {key: commit for commit in commits for key in commit.parts}
-        self._items += [self._build_item(commit, key) for key, commit in owners.items()]
+        self._owners = {key: commit for commit in commits for key in commit.parts}
+        self._items += [self._build_item(commit, key) for key, commit in self._owners.items()]
 
     @property
     def number(self) -> int:
@@ -179,7 +178,7 @@ class TransactionAttempt:
         revisions of the keys whose conditions failed, and whether other transactions interfered."""
         failed = [reason.get("Code") == _FAILED_CONDITION_CODE for reason in reasons]
         revisions = [revision_of(reason.get("Item")) for reason in reasons]
-        keys = zip(self._parts, failed[self._head_item_count :], revisions[self._head_item_count :], strict=True)
+        keys = zip(self._owners, failed[self._head_item_count :], revisions[self._head_item_count :], strict=True)
         actual = {key: revision for key, has_failed, revision in keys if has_failed}
         contended = any(reason.get("Code") in _CONTENTION_CODES for reason in reasons)
         return revisions[0] if failed[0] else None, actual, contended
@@ -249,7 +248,7 @@ class CommitBatch:
 
     def build_attempt(self, before: int) -> TransactionAttempt:
         """Return a transaction for these commits that follows revision `before`."""
-        return TransactionAttempt(self.commits, [*self._parts], before)
+        return TransactionAttempt(self.commits, before)
 
     def drop_conflicting(self, actual: Mapping[str, int]) -> list[tuple[WaitingCommit, contract.StoreConflictError]]:
         """Remove and return the commits whose guards have failed. `WaitingCommit.find_conflict` explains `actual`."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 from itertools import chain
 from typing import Final
 
@@ -19,8 +19,8 @@ from dkronpy.storage.store.dynamodb.client import parse_table_address
 from dkronpy.storage.store.dynamodb.table import DynamoDbTable
 from dkronpy.storage.store.dynamodb.writer import TransactionQueue
 from dkronpy.storage.store.shared import ChangeLogStore
-from dkronpy.storage.store.watches import Commit, Watches
-from dkronpy.util.tasks import run_for_each
+from dkronpy.storage.store.watches import Commit
+from dkronpy.util.tasks import run_for_each, wait_for_event
 
 _MAX_PARALLEL_READS: Final = 8
 MIN_POLL_INTERVAL_SECONDS: Final = 0.05
@@ -86,9 +86,7 @@ class TableLog:
                     due = clock() + delay
                 else:
                     self._wake.clear()
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout_at(due):
-                            await self._wake.wait()
+                    await wait_for_event(self._wake, due - clock())
         finally:
             self._is_following = False
             self._own_transactions.clear()
@@ -119,8 +117,7 @@ class DynamoDbStore(ChangeLogStore[TransactionQueue]):
         await table.open()
         log = TableLog(table)
         queue = TransactionQueue(table, seconds=self._access.timeout, on_written=log.add_own_transaction)
-        self._watches = Watches(log, self._access.resume_timeout)
-        cleanup.push_async_callback(lambda: self._watches.close(queue.written_revision, self._access.timeout))
+        self._serve_watches(cleanup, log, lambda: queue.written_revision)
         cleanup.push_async_callback(queue.finish)
         return queue
 

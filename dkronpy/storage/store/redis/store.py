@@ -27,7 +27,7 @@ from dkronpy.storage.store.redis.endpoints import (
     script_call,
 )
 from dkronpy.storage.store.shared import ChangeLogStore
-from dkronpy.storage.store.watches import Commit, Watches
+from dkronpy.storage.store.watches import Commit
 
 log = logging.getLogger(__name__)
 
@@ -56,8 +56,7 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
         cleanup.push_async_callback(endpoints.close)
         await _warn_if_not_durable(await endpoints.connection(), self._access.timeout)
         reader = _RedisReader(endpoints, self._access.timeout)
-        self._watches = Watches(reader, self._access.resume_timeout)
-        cleanup.push_async_callback(lambda: self._watches.close(self._written_revision, self._access.timeout))
+        self._serve_watches(cleanup, reader, lambda: self._written_revision)
         cleanup.push_async_callback(self._commits.finish)
         return reader
 

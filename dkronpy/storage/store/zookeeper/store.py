@@ -20,7 +20,6 @@ from dkronpy.storage.store import contract
 from dkronpy.storage.store.connections import create_tls_context, find_failing_endpoints, parse_endpoints
 from dkronpy.storage.store.contract import Guard, Operation, Page, Store, StoreAccess, StoreEntry, StoreOptions
 from dkronpy.storage.store.shared import ChangeLogStore
-from dkronpy.storage.store.watches import Watches
 from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
 from dkronpy.storage.store.zookeeper.session import DEFAULT_PORT, RequestLostError, ZooKeeperSession
 from dkronpy.storage.store.zookeeper.tree import MAX_REQUEST_BYTES, estimate_request_bytes
@@ -54,8 +53,7 @@ class ZooKeeperStore(ChangeLogStore[ZooKeeperWriter]):
         writer = ZooKeeperWriter(session, acl, self._access.timeout)
         cleanup.push_async_callback(writer.replica.close)
         await self._open_replica(writer.replica)
-        self._watches = Watches(writer.replica, self._access.resume_timeout)
-        cleanup.push_async_callback(lambda: self._watches.close(writer.written_revision, self._access.timeout))
+        self._serve_watches(cleanup, writer.replica, lambda: writer.written_revision)
         cleanup.push_async_callback(writer.close)
         return writer
 

@@ -34,7 +34,7 @@ from dkronpy.storage.store.contract import (
 from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
 from dkronpy.storage.store.zookeeper.session import RequestLostError, ZooKeeperSession
 from dkronpy.storage.store.zookeeper.tree import TURN_PATH, DraftResult, KeyIndex, LogBatch, TransactionDraft
-from dkronpy.util.tasks import cancel_and_wait
+from dkronpy.util.tasks import cancel_and_wait, wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -302,9 +302,7 @@ class ZooKeeperWriter:
         starve the leader: when it learns that it lost a race, their next transaction is already on its way."""
         self._leader_wrote.clear()
         self._paused_until = self._loop.time() + _YIELD_TIME_FACTOR * seconds
-        with suppress(TimeoutError):
-            async with asyncio.timeout_at(self._paused_until):
-                await self._leader_wrote.wait()
+        await wait_for_event(self._leader_wrote, _YIELD_TIME_FACTOR * seconds)
 
     def _fail_attempt(self, nonce: bytes, error: StoreError) -> None:
         """Fail the commits of a transaction that did not happen and would fail again."""
