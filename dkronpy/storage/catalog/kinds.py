@@ -210,10 +210,6 @@ class LabelledKind(RecordKind[tuple[str, str], Record]):
     def __call__(self, job: str, label: str) -> str:
         return f"{self._path}/{job}/{label}"
 
-    def prefix(self, job: str) -> str:
-        """Return what the keys of a job's records start with."""
-        return f"{self._path}/{job}/"
-
     def key(self, id: tuple[str, str]) -> str:
         return self(*id)
 

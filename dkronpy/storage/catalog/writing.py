@@ -315,10 +315,10 @@ class Writer:
         return Put(self._keys.audit_event(audit_id(event)), encode(event))
 
     def _audit_callback(
-        self, by: str, action: AuditAction, kind: ObjectKind, name: str = "", *, run: str = "", detail: str = ""
+        self, by: str, action: AuditAction, kind: ObjectKind, name: str
     ) -> Callable[[object, object], Put]:
         """Return the `audit` argument of `_update` for an event that doesn't depend on the record's values."""
-        return lambda _old, _new: self._audit(by, action, kind, name, run=run, detail=detail)
+        return lambda _old, _new: self._audit(by, action, kind, name)
 
     def _put_revisions(
         self, revisions: Sequence[Job], by: str, restored: JobState | None = None, dependents: int = 0
