@@ -15,12 +15,12 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
+from dkronpy.cli.base.context import CommandContext, CommandError, UsageError, as_usage_error
 from dkronpy.cli.base.files import display_name, read_data
 from dkronpy.cli.base.output import pluralize, sanitize
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import strip_tag_count
-from dkronpy.core.schedule import ScheduleError, local_zone
+from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.fields import parse_document
 from dkronpy.core.values.times import parse_rfc3339
@@ -42,10 +42,8 @@ _MAX_UNPACKED_BYTES: Final = 1 << 30
 
 def send_logs(context: CommandContext, files: Sequence[str], names: Sequence[str], *, node: str, timezone: str) -> None:
     """Send the logged runs of the named jobs, by default of all jobs on the logs' machines. Raises CommandError."""
-    try:
+    with as_usage_error("--timezone: "):
         timezone = get_zone(timezone or local_zone()).name
-    except ScheduleError as error:
-        raise UsageError(f"--timezone: {error}") from error
     subjects = _fetch_subjects(context, names)
     observations = [observation for file in files for observation in _read_log(file, list(subjects.values()), timezone)]
     machines = sorted({observation.node for observation in observations if observation.node})

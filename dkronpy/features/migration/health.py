@@ -5,7 +5,6 @@ A cutover moves a job from its old scheduler to this cluster, or back. The job d
 from __future__ import annotations
 
 from collections.abc import Iterable
-from functools import partial
 from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault, HealthCheck, NodeCheck
@@ -24,7 +23,6 @@ DOUBLE_RUN_ALARM_DELAY_SECONDS: Final = 10.0
 
 
 def build_migration_checks(host: FeatureHost, store: ComparisonStore, takeover: DkronTakeover) -> list[HealthCheck]:
-    running_twice = partial(_find_double_run_faults, host, store)
     return [
         ClusterCheck(
             name="switch",
@@ -38,7 +36,7 @@ def build_migration_checks(host: FeatureHost, store: ComparisonStore, takeover: 
             description="An old scheduler still runs a job after its cutover. Raised after 10 seconds. It ends "
             "when a later run starts only here, or with `dkron compare --forget JOB`.",
             page="docs/reference/shadows.md",
-            probe=running_twice,
+            probe=lambda: _find_double_run_faults(host, store),
             resolved_text="No job is seen to run twice any more",
         ),
         NodeCheck(

@@ -21,7 +21,6 @@ from dkronpy.core.model.nodes.member import Member, has_zero_count
 from dkronpy.core.model.requests import parse_execution
 from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.feature import FeatureHost
 from dkronpy.features.migration.importer.dump import DumpError
@@ -29,7 +28,7 @@ from dkronpy.features.migration.importer.imported_job import ImportedJob
 from dkronpy.features.migration.kinds import TAKEOVER
 from dkronpy.features.migration.model.takeover import DkronTakeoverState, RaftLogPosition
 from dkronpy.features.migration.sources.dkron.data.directory import DkronData, is_data_dir, read_data_dir
-from dkronpy.features.migration.sources.dkron.importer import convert_dump
+from dkronpy.features.migration.sources.dkron.importer import convert_dump, read_time_field
 from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.writing import JobError, Writer
 from dkronpy.storage.history.contract import HistoryError
@@ -249,7 +248,7 @@ def _unfired_since(data: DkronData, jobs: Sequence[ImportedJob]) -> dict[str, Ti
     since = {}
     for source, job in zip(data.dump.jobs, jobs, strict=True):
         try:
-            next_fire = parse_rfc3339(source["next"]) if source.get("next") else 0
+            next_fire = read_time_field(source, "next")
         except ValueError:  # the next fire is after the year 2262, so none is overdue
             continue
         # Dkron stores a job's next fire before it starts a run, but not when it skips one, so `next` may be stale.

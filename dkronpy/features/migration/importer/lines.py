@@ -16,10 +16,13 @@ _BOM_PATTERN: Final = re.compile("^\ufeff+", re.MULTILINE)
 """Matches byte-order marks on any line, because files may have been concatenated."""
 
 
-def read_source_text(path: Path) -> str:
-    """Read and decode a file. Raises OSError and FormatError."""
-    with path.open("rb") as file:
-        return decode_source_text(read_bytes(file))
+def read_source_text(path: Path, name: Path | str) -> str:
+    """Read and decode a file. Raises OSError, and FormatError with the file's `name`."""
+    try:
+        with path.open("rb") as file:
+            return decode_source_text(read_bytes(file))
+    except FormatError as error:
+        raise FormatError(f"{name}: {error}") from error
 
 
 def decode_source_text(data: bytes) -> str:

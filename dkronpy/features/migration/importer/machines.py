@@ -76,11 +76,9 @@ class SourceMachine(NamedTuple):
     def read_text(self, path: Path | str) -> str:
         """Return the text of a file on the source machine; empty if it can't be read. Raises FormatError."""
         try:
-            return read_source_text(self.resolve(self.to_local_path(path)))
+            return read_source_text(self.resolve(self.to_local_path(path)), path)
         except OSError:
             return ""
-        except FormatError as error:
-            raise FormatError(f"{path}: {error}") from error
 
     def find_user(self, name: str) -> MachineUser | None:
         """Return a user; None if there is none of this name, or if the copy doesn't say."""

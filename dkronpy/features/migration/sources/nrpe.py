@@ -20,7 +20,6 @@ from dkronpy.features.migration.importer.imported_job import ImportedJob, build_
 from dkronpy.features.migration.importer.lines import check_text, read_source_text
 from dkronpy.features.migration.importer.machines import LOCAL_MACHINE, SourceMachine
 from dkronpy.features.migration.sources.cron.lines import sanitize_comment
-from dkronpy.util.files.text import FormatError
 
 _COMMAND_KEY_PATTERN: Final = re.compile(r"command\[([^\]]+)\]")
 _MACRO_PATTERN: Final = re.compile(r"\$([^$]*)(\$?)")
@@ -132,10 +131,7 @@ def _read_lines(path: Path, machine: SourceMachine, parents: tuple[Path, ...], w
     """Yield settings in order, with included files in place."""
     if path in parents or len(parents) >= _MAX_INCLUDE_DEPTH:
         raise ValueError(f"{path} includes itself: {' → '.join(map(str, (*parents, path)))}")
-    try:
-        text = read_source_text(machine.resolve(path))
-    except FormatError as error:
-        raise ValueError(f"{path}: {error}") from error
+    text = read_source_text(machine.resolve(path), path)
     for line in _parse_settings(text, path):
         if line.key not in ("include", "include_file", "include_dir"):
             yield line

@@ -13,9 +13,9 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.importer import dump
 from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS
-from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job
+from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job, read_time_field
 from dkronpy.features.migration.sources.dkron.readers import NO_URL_HINT, connect, job_path
-from dkronpy.features.migration.sources.dkron.runs import PastRuns, collect_runs, read_time_field
+from dkronpy.features.migration.sources.dkron.runs import PastRuns, collect_runs
 
 _TIMEOUT_SECONDS: Final = 5.0
 _MAX_EXECUTIONS: Final = 1000

@@ -23,8 +23,8 @@ from dkronpy.features.migration.importer.dump import CUTOVER_METADATA_KEY, Dkron
 from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob
 from dkronpy.features.migration.sources.dkron.api import OldClusterClient
 from dkronpy.features.migration.sources.dkron.definitions import with_dependents
-from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job
-from dkronpy.features.migration.sources.dkron.runs import PastRuns, read_time_field
+from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job, read_time_field
+from dkronpy.features.migration.sources.dkron.runs import PastRuns
 from dkronpy.features.migration.sources.dkron.schedules import translate_schedule
 
 _SETTLE_SECONDS: Final = 0.4

@@ -15,9 +15,9 @@ from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.dkron.api import OldClusterClient
 from dkronpy.features.migration.sources.dkron.cutover import DkronCutover
 from dkronpy.features.migration.sources.dkron.definitions import fingerprint_job, with_dependents
-from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job
+from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job, read_time_field
 from dkronpy.features.migration.sources.dkron.readers import parse_json, token_advice
-from dkronpy.features.migration.sources.dkron.runs import collect_runs, read_time_field
+from dkronpy.features.migration.sources.dkron.runs import collect_runs
 
 _STORE_LAG_NS: Final = 2 * SECOND
 """The old cluster stores a run within this time after its start."""

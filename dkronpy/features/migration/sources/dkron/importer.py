@@ -121,13 +121,13 @@ def _source_fires(source: Json, document: Json, dialect: DkronDialect) -> Source
     name = str(source.get("name"))
     schedule = source.get("schedule") or ""
     timezone = document.get("timezone") or ""
-    starts = _get_time(document, "starts_at")
-    expires = _get_time(document, "expires_at")
+    starts = read_time_field(document, "starts_at")
+    expires = read_time_field(document, "expires_at")
 
     def read(after: TimeNs, count: int) -> list[TimeNs]:
         after = max(after, starts - 1)
         try:
-            due = _get_time(source, "next") or None
+            due = read_time_field(source, "next") or None
             times = dkron_fires(schedule, timezone, dialect, job=name, after=after, count=count, next_fire=due)
         except ValueError:  # its parent is missing, so Dkron never read the schedule, or it fires after 2262
             return []
@@ -260,7 +260,7 @@ def convert_executions(sources: Sequence[Json], job: str) -> tuple[Json, ...]:
             "output_base64" if encoded and "id" not in source else "output": source.get("output", ""),
         }
         is_retry = document["attempt"] != 1
-        if is_retry and not document["success"] and _end_time(document) < _get_time(document, "started_at"):
+        if is_retry and not document["success"] and _end_time(document) < read_time_field(document, "started_at"):
             document["finished_at"] = None  # a running retry still has the end of the attempt before it
         key = (document["group"], document["attempt"], document["node_name"])
         if key not in converted or _end_time(document) >= _end_time(converted[key]):
@@ -270,10 +270,11 @@ def convert_executions(sources: Sequence[Json], job: str) -> tuple[Json, ...]:
 
 def _end_time(execution: Json) -> TimeNs:
     """Return when an execution ended; 0 if it has not."""
-    return _get_time(execution, "finished_at")
+    return read_time_field(execution, "finished_at")
 
 
-def _get_time(source: Json, key: str) -> TimeNs:
+def read_time_field(source: Json, key: str) -> TimeNs:
+    """Return a time of a job or an execution; 0 if it has none. Raises ValueError."""
     return parse_rfc3339(_get_text(source, key)) if source.get(key) else 0
 
 

@@ -11,11 +11,10 @@ from typing import Final, NamedTuple
 
 from dkronpy.core.model.runs.execution import ExecutionState, Trigger
 from dkronpy.core.options.options import GO_TRUE_WORDS
-from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import HOUR, TimeNs
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS, OldRun
-from dkronpy.features.migration.sources.dkron.importer import convert_executions
+from dkronpy.features.migration.sources.dkron.importer import convert_executions, read_time_field
 
 _MAX_LISTED_EXECUTIONS: Final = 100
 """How many executions of a job Dkron keeps, and dkronpy lists unless it is asked for more."""
@@ -26,11 +25,6 @@ _EXIT_STATUS_PATTERN: Final = re.compile(r"exit status (\d{1,3})\n")
 """What Dkron puts before the output of a command that has failed."""
 _OUTPUT_REPLACING_PROCESSORS: Final = ("log", "files", "syslog", "fluent")
 """Dkron's processors that replace the output, unless they `forward` it."""
-
-
-def read_time_field(record: Json, key: str) -> TimeNs:
-    """Return a time of a job or an execution; 0 if it has none. Raises ValueError."""
-    return parse_rfc3339(str(text)) if (text := record.get(key)) else 0
 
 
 class NodeRun(NamedTuple):

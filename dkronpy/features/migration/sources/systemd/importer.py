@@ -15,8 +15,8 @@ from typing import Final
 from dkronpy.core.model.names import UniqueNameGenerator
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
-from dkronpy.features.migration.importer import imported_job
 from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.imported_job import UNLIMITED_CATCHUP_WINDOW, ImportedJob, SourceFires
 from dkronpy.features.migration.model.definitions import fingerprint
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.systemd import unit_files
@@ -32,13 +32,13 @@ _SUPPORTED_SETTINGS: Final = frozenset({*_TIMING_SETTINGS, "FixedRandomDelay", "
 _EVENT_SETTINGS: Final = ("OnClockChange", "OnTimezoneChange")
 
 
-def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[imported_job.ImportedJob]:
+def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[ImportedJob]:
     """Return the job of each timer, as systemd would load it: a file in /etc replaces one in /usr/lib. Its service must
     be in the same directory or in one of systemd's on the same machine. A name alone is a timer of this machine.
 
     Raises OSError if a timer can't be read."""
     names = UniqueNameGenerator(prefix)
-    jobs: list[imported_job.ImportedJob] = []
+    jobs: list[ImportedJob] = []
     seen: set[Path] = set()
     for argument in paths:
         by_name = str(argument) == argument.name and not os.path.lexists(argument)
@@ -48,7 +48,7 @@ def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[importe
         if unit in seen:
             continue
         seen.add(unit)
-        draft = imported_job.ImportedJob(names.generate(argument.stem), {}, "systemd", str(path))
+        draft = ImportedJob(names.generate(argument.stem), {}, "systemd", str(path))
         try:
             if argument.suffix != ".timer":
                 raise UnitError(f"{argument} is not a timer: name files that end with .timer")
@@ -62,9 +62,7 @@ def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[importe
     return jobs
 
 
-def _convert_timer(
-    draft: imported_job.ImportedJob, timer: SystemdUnit, search_path: UnitSearchPath, now: TimeNs
-) -> None:
+def _convert_timer(draft: ImportedJob, timer: SystemdUnit, search_path: UnitSearchPath, now: TimeNs) -> None:
     if not timer.sections.get("Timer"):
         raise UnitError(f"{timer.path} has no settings in a section [Timer]: write that line above them")
     expand = SpecifierExpander(timer)
@@ -117,7 +115,7 @@ def _load_service(timer: SystemdUnit, search_path: UnitSearchPath, expand: Speci
 
 
 def _set_schedule(
-    draft: imported_job.ImportedJob, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs, machine_zone: str
+    draft: ImportedJob, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs, machine_zone: str
 ) -> str:
     """Set the job's schedules. Return the time zone that the timer itself gives the job, which may be empty."""
     settings = {key: values for key in unit_files.TRIGGER_SETTINGS if (values := timer.all("Timer", key))}
@@ -125,9 +123,7 @@ def _set_schedule(
     if not settings and not any(_is_true(timer, key) for key in _EVENT_SETTINGS):
         raise UnitError(f"{timer.path} has no time, so systemd doesn't start it: add OnCalendar=")
     expressions = settings.get("OnCalendar", ())
-    calendars = [
-        each.read(lambda text: parse_on_calendar(unit_files.reject_quotes(expand(text)))) for each in expressions
-    ]
+    calendars = [each.read(lambda text: parse_on_calendar(expand.unquoted(text))) for each in expressions]
     entries = [
         (text, calendar.zone)
         for calendar in calendars
@@ -158,17 +154,17 @@ def _set_schedule(
         draft.document["timezone"] = machine_zone
     delayed = _set_spread(draft, timer)
     if calendars and _is_true(timer, "Persistent"):
-        draft.document["catchup"] = {"window": imported_job.UNLIMITED_CATCHUP_WINDOW, "policy": "latest"}
+        draft.document["catchup"] = {"window": UNLIMITED_CATCHUP_WINDOW, "policy": "latest"}
     if not repeats and not delayed:
         draft.source_fires = _source_fires(calendars, machine_zone)
     return own_zone
 
 
-def _source_fires(calendars: Sequence[OnCalendar], zone: str) -> imported_job.SourceFires:
+def _source_fires(calendars: Sequence[OnCalendar], zone: str) -> SourceFires:
     return lambda after, count: sorted({time for each in calendars for time in each.fires(after, count, zone)})[:count]
 
 
-def _convert_interval(draft: imported_job.ImportedJob, setting: UnitSetting) -> str:
+def _convert_interval(draft: ImportedJob, setting: UnitSetting) -> str:
     """Return the `@every` schedule that replaces an interval counted from the unit's last start or end."""
     span = max(setting.read(unit_files.parse_time_span) // SECOND, 1) * SECOND
     since = "the last start" if setting.key == "OnUnitActiveSec" else "the end of the last run"
@@ -178,7 +174,7 @@ def _convert_interval(draft: imported_job.ImportedJob, setting: UnitSetting) -> 
     return f"@every {format_duration(span)}"
 
 
-def _set_spread(draft: imported_job.ImportedJob, timer: SystemdUnit) -> bool:
+def _set_spread(draft: ImportedJob, timer: SystemdUnit) -> bool:
     """Convert the timer's random delays into the job's `spread`. Return whether the timer has any."""
     delay_settings = ("RandomizedDelaySec", "RandomizedOffsetSec")
     spans = {

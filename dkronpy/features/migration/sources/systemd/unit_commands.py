@@ -52,6 +52,13 @@ class SpecifierExpander:
 
         return "%".join(re.sub(r"%([A-Za-z0-9])", value, part) for part in text.split("%%"))
 
+    def unquoted(self, text: str) -> str:
+        """Expand a value that must have no quotes, which systemd only removes from commands and variables."""
+        expanded = self(text)
+        if expanded.startswith(('"', "'")):
+            raise UnitError("systemd takes the quotes as a part of the value: remove them")
+        return expanded
+
 
 def _unescape(text: str) -> str:
     data = text.replace("-", "/").encode()

@@ -199,13 +199,6 @@ def _read_escape(text: str, position: int, *, strict: bool) -> tuple[bytes, int]
     return f"\\{char}".encode(), position + len(char)
 
 
-def reject_quotes(text: str) -> str:
-    """Return a value if it has no quotes, which systemd only removes from commands and variables. Raises UnitError."""
-    if text[:1] in ('"', "'"):
-        raise UnitError("systemd takes the quotes as a part of the value: remove them")
-    return text
-
-
 def parse_time_span(text: str) -> DurationNs:
     """Return a time span such as `1h 30min`. Numbers without a unit are seconds. Raises UnitError."""
     rest = text.strip().removeprefix("+")

@@ -10,7 +10,6 @@ from typing import Final, NamedTuple
 from dkronpy.features.migration.importer.lines import read_source_text
 from dkronpy.features.migration.importer.machines import DEV_NULL, LOCAL_MACHINE, MachineUser, SourceMachine
 from dkronpy.features.migration.sources.systemd.unit_files import SystemdUnit, UnitError, parse_unit
-from dkronpy.util.files.text import FormatError
 
 _SYSTEM_PREFIXES: Final = ("/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib")
 SYSTEM_UNIT_DIRS: Final = tuple(Path(prefix, "systemd/system") for prefix in _SYSTEM_PREFIXES)
@@ -35,16 +34,13 @@ class UnitSearchPath(NamedTuple):
         return next(filter(self._exists, paths), None)
 
     def load(self, name: str, path: Path) -> SystemdUnit:
-        """Read a unit from its file, and its drop-ins. Raises OSError, and UnitError if it is masked or invalid."""
+        """Read a unit from its file, and its drop-ins. Raises OSError, and ValueError if it is masked or invalid."""
         if self._is_masked(path):
             raise UnitError(f"{path} is masked (empty, or a link to /dev/null), so systemd never starts it")
         unit = SystemdUnit(name, path, self.machine, self.owner)
         size = 0
         for part in (path, *self._drop_ins(name)):
-            try:
-                text = read_source_text(self._resolve(part))
-            except FormatError as error:
-                raise UnitError(f"{part}: {error}") from error
+            text = read_source_text(self._resolve(part), part)
             if (size := size + len(text)) > _MAX_UNIT_CHARS:
                 raise UnitError(f"{part}: with its drop-ins, {name} has over {_MAX_UNIT_CHARS} characters: shorten it")
             parse_unit(text, str(part), unit)

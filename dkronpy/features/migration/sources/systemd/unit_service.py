@@ -79,7 +79,7 @@ def add_service(draft: ImportedJob, service: SystemdUnit, locale: dict[str, str]
     earlier releases wrote instead. Raises ValueError."""
     expand = SpecifierExpander(service)
     before: list[str] = []
-    if folder := service.last("Service", "WorkingDirectory").read(lambda text: unit_files.reject_quotes(expand(text))):
+    if folder := service.last("Service", "WorkingDirectory").read(expand.unquoted):
         optional = folder.startswith("-")
         path = folder.removeprefix("-")
         quoted_path = '"$HOME"' if path == "~" else shlex.quote(path)
@@ -119,8 +119,8 @@ def add_service(draft: ImportedJob, service: SystemdUnit, locale: dict[str, str]
 
 def _read_account(draft: ImportedJob, service: SystemdUnit, expand: SpecifierExpander) -> str:
     """Return the user, and the group if the service names one; empty for the agent's."""
-    user = service.last("Service", "User").read(lambda text: unit_files.reject_quotes(expand(text)))
-    group = service.last("Service", "Group").read(lambda text: unit_files.reject_quotes(expand(text)))
+    user = service.last("Service", "User").read(expand.unquoted)
+    group = service.last("Service", "Group").read(expand.unquoted)
     if not user and service.owner:
         user = service.owner.name
     if not user:
