@@ -6,7 +6,7 @@ import json
 import os
 import sys
 from argparse import Namespace
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Iterable, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from enum import IntEnum
@@ -162,6 +162,11 @@ class CommandContext:
         else:
             self.output.flush()
             self.note(sanitize(text))
+
+    def note_lines(self, lines: Iterable[str]) -> None:
+        """Print lines to standard error, with control characters escaped."""
+        for line in lines:
+            self.note(sanitize(line))
 
     def note(self, text: str) -> None:
         """Print a message that is not part of the result to standard error."""

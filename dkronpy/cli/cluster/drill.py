@@ -54,8 +54,7 @@ def run_drill(context: CommandContext, arguments: Namespace) -> ExitCode:
         if error.status != 400:
             raise
         raise UsageError("; ".join(f"--for: {field.message}" for field in error.errors)) from error
-    for line in _describe_plan(drill):
-        context.note(sanitize(line))
+    context.note_lines(_describe_plan(drill))
     if not arguments.yes:
         context.confirm(f"{drill['fault'].capitalize()} {sanitize(drill['node'])}?")
     # If the response is lost, the drill may have begun, so the probe must be removed. After a clear refusal, a probe

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import unquote
 
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.base.output import Column, Listing, sanitize
+from dkronpy.cli.base.output import Column, Listing
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.client import Refused
 from dkronpy.util.plain_text import join_names
@@ -80,7 +80,7 @@ def print_join_command(context: CommandContext, arguments: Namespace) -> None:
     choice = arguments.untagged or _ask_for_choice(context, context.client.untagged())
     join = _fetch_join_command(context.client, agent=arguments.agent, service=service, ttl=arguments.ttl)
     if choice:  # only now, so that no job changes if there is no line
-        _print_notes(context, *_describe_outcome(choice, _apply_choice(context, choice)), "")
+        context.note_lines([*_describe_outcome(choice, _apply_choice(context, choice)), ""])
     # Fall back to `python -m` if `dkron` is not in PATH. That can only be checked for this machine.
     program = ["dkron"] if shutil.which("dkron") or not join["same_machine"] else [sys.executable, "-m", "dkronpy"]
     line = _format_command_line(join["command"], program)
@@ -97,7 +97,9 @@ def print_join_command(context: CommandContext, arguments: Namespace) -> None:
         context.note(f"Run this on the machine of the new {node}, which keeps its data in ./dkron.data:\n")
     context.output.print_line(line)
     context.output.flush()
-    _print_notes(context, *(["", *join["notes"]] if join["notes"] else []), *_explain_remote_join(join, program))
+    if join["notes"]:
+        context.note_lines(["", *join["notes"]])
+    context.note_lines(_explain_remote_join(join, program))
 
 
 def service_line(client: Client, *, agent: bool) -> str:
@@ -164,7 +166,7 @@ def _ask_for_choice(context: CommandContext, untagged: Untagged) -> str | None:
     problem = f"jobs without tags would also run on the new node: {names}"
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise UsageError(problem, ("Add --untagged one or --untagged all.", *_CHOICE_EXPLANATIONS))
-    _print_notes(context, f"{problem[0].upper()}{problem[1:]}", *(f"  {meaning}" for meaning in _CHOICE_EXPLANATIONS))
+    context.note_lines([f"{problem[0].upper()}{problem[1:]}", *(f"  {meaning}" for meaning in _CHOICE_EXPLANATIONS)])
     while True:
         sys.stderr.write("Where should they run? [one/all] ")
         sys.stderr.flush()
@@ -174,11 +176,6 @@ def _ask_for_choice(context: CommandContext, untagged: Untagged) -> str | None:
             raise UsageError("no answer, so nothing was changed")
         if (choice := typed.strip().lower()) in _UNTAGGED_CHOICES:
             return choice
-
-
-def _print_notes(context: CommandContext, *lines: str) -> None:
-    for line in lines:
-        context.note(sanitize(line))
 
 
 # ---- Jobs without tags.

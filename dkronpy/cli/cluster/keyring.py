@@ -66,7 +66,7 @@ def list_keys(context: CommandContext, _arguments: Namespace) -> None:
     context.output.print_rows(keys, listing, "No keys.")
     if not report["complete"]:
         raise CommandError("some nodes did not report their keys", notes=_describe_failure(report, "list"))
-    _warn_of_unreached(context, report, "list")
+    context.note_lines(_describe_unreached(report, "list"))
 
 
 def change_keys(context: CommandContext, arguments: Namespace) -> None:
@@ -79,7 +79,7 @@ def change_keys(context: CommandContext, arguments: Namespace) -> None:
         raise CommandError(message, notes=_describe_failure(report, operation))
     message = f"The key is {_RESULT_PHRASES[operation]} {report['members']} nodes."
     context.output.print_result(report, "No running node had this key." if is_unknown else message)
-    _warn_of_unreached(context, report, operation)
+    context.note_lines(_describe_unreached(report, operation))
     if nodes := report.get("still_accepting"):
         context.note(
             f"The etcd of {', '.join(nodes)} accepts the key until it has restarted. Repeat this command to check; if "
@@ -91,11 +91,6 @@ def _describe_failure(report: KeyReport, operation: str) -> tuple[str, ...]:
     errors = (f"{node}: {message}" for node, message in report["errors"].items())
     summary = f"{report['answered']} of {report['members']} nodes answered"
     return (summary, *errors, *_describe_unreached(report, operation))
-
-
-def _warn_of_unreached(context: CommandContext, report: KeyReport, operation: str) -> None:
-    for line in _describe_unreached(report, operation):
-        context.note(line)
 
 
 def _describe_unreached(report: KeyReport, operation: str) -> tuple[str, ...]:

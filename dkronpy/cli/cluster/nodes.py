@@ -57,10 +57,8 @@ def drain_node(context: CommandContext, arguments: Namespace) -> None:
     node = arguments.node
     if arguments.dry_run:
         impact = context.client.node_impact(node)
-        if context.output.format.is_structured:
-            context.output.print_data(impact)
-        else:
-            context.output.print_line("\n".join(describe_impact(context, node, impact)) or f"No job needs {node}.")
+        message = "\n".join(describe_impact(context, node, impact)) or f"No job needs {node}."
+        context.output.print_result(impact, message)
         return
     state = f"Node {node} is already drained" if _is_drained(context, node) else f"Drained node {node}"
     with report_node_impact(context, context.client, node):

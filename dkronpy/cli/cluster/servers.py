@@ -136,8 +136,7 @@ def recover_cluster(context: CommandContext, arguments: Namespace) -> None:
             raise CommandError(str(error)) from error
 
     plan = send_request(dry_run=not arguments.yes)
-    for line in _describe_recovery(plan, file, paused=arguments.paused):
-        context.note(sanitize(line))
+    context.note_lines(_describe_recovery(plan, file, paused=arguments.paused))
     if not arguments.yes:
         context.confirm("Are the missing servers down, and not just cut off?")
         send_request(dry_run=False)
