@@ -18,7 +18,7 @@ ASYNC_NAMES = {
 }
 MODULES_BY_ASYNC_NAME = {"AsyncTransport": "dkronpy.client.aio_transport"}
 """The asynchronous names that must be imported from another module than their synchronous originals."""
-SYNCHRONOUS_METHODS = {"__init__", "stale_since", "url"}
+SYNCHRONOUS_METHODS = {"__init__", "replayed", "stale_since", "url"}
 """These methods send no request, so they don't become coroutines."""
 
 

@@ -61,7 +61,7 @@ class AsyncClient:
         return self._http.stale_since
 
     @property
-    async def replayed(self) -> bool:
+    def replayed(self) -> bool:
         """Whether the last request changed nothing, because one with its idempotency key had been carried out."""
         return self._http.replayed
 

@@ -30,6 +30,14 @@ def test_matches_the_synchronous_client() -> None:
         assert inspect.iscoroutinefunction(found) or inspect.isasyncgenfunction(found), name
 
 
+async def test_says_whether_a_request_was_replayed(server: FakeServer) -> None:
+    server.on("POST", "/v1/jobs/a/toggle", Answer(make_job("a"), headers={"Idempotent-Replayed": "true"}))
+    async with AsyncClient(server.url) as client:
+        assert client.replayed is False
+        assert (await client.toggle_job("a", idempotency_key="key"))["name"] == "a"
+        assert client.replayed is True
+
+
 def test_aiohttp_is_only_imported_on_use() -> None:
     program = """
 import sys, dkronpy.client
