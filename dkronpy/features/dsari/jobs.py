@@ -34,9 +34,8 @@ def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, s
     removed: list[str] = []
     for job in stored:
         original = job.hash_id or job.name
-        if job_names.is_numbered_variant(
-            job.name, job_names.to_job_name(original)
-        ):  # otherwise hash_id was set for other reasons
+        # A `hash_id` from which the name is not derived was set for other reasons.
+        if job_names.is_numbered_variant(job.name, job_names.to_job_name(original)):
             former[original] = job.name
             removed += [job.name] if job.removed_from else []
     chosen = {job.name: former[job.name] for job in config.jobs if job.name in former}
