@@ -42,7 +42,6 @@ from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.system import delegation
 from dkronpy.util import logs
 from dkronpy.util.memory import freeze_and_enable_gc
-from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import flatten_exceptions, start_critical_task
 from dkronpy.util.threads import DaemonThreadPool
 from dkronpy.util.tls.port import BadCertificateError
@@ -50,7 +49,6 @@ from dkronpy.util.tls.port import BadCertificateError
 log = logging.getLogger(__name__)
 
 LEAVE_TIMEOUT_SECONDS = 3.0
-WATCHDOG_INTERVAL_SECONDS = 1.0
 
 BackgroundTask = Callable[[], Coroutine[Any, Any, object]]
 
@@ -213,7 +211,7 @@ class Agent:
 
     def _list_background_tasks(self) -> list[BackgroundTask]:
         parts = [self._gossip.run, self._node.run, self._executors.run, self._health.run]
-        parts += [self._feed_watchdog] if self._systemd.has_watchdog else []
+        parts += self._systemd.background_tasks()
         parts += [self._reload_when_asked, *self._certificates.background_tasks()]
         return [*parts, *self._diagnostics.background_tasks]
 
@@ -353,9 +351,3 @@ class Agent:
         self._publish_tags()
         self._executors.request_scan()
         log.info("configuration read again; changed: %s", ", ".join(sorted(reloadable)) or "nothing")
-
-    # ---- housekeeping
-
-    async def _feed_watchdog(self) -> None:
-        """Report to systemd that the event loop works."""
-        await run_periodically(self._systemd.notify_alive, WATCHDOG_INTERVAL_SECONDS)

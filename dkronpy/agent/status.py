@@ -1,4 +1,4 @@
-"""Reports a node's state: to the health endpoint and to systemd."""
+"""Watches a node's health and disk, and reports its state to systemd."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import asyncio
 import logging
 import os
 import socket
-from collections.abc import Callable, Collection, MutableMapping
+from collections.abc import Callable, Collection, Coroutine, MutableMapping
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from dkronpy.core.model.faults import Faults
 from dkronpy.util.periodic import run_periodically
@@ -95,6 +95,8 @@ def check_free_space(directory: Path) -> list[str]:
 
 # ---- Notifies systemd of the node's state with datagrams to `NOTIFY_SOCKET`, as sd_notify(3) describes.
 
+WATCHDOG_INTERVAL_SECONDS: Final = 1.0
+
 
 class SystemdNotifier:
     """Sends notifications to systemd. It does nothing if systemd has not asked for them."""
@@ -102,16 +104,18 @@ class SystemdNotifier:
     def __init__(self, environment: MutableMapping[str, str]) -> None:
         """Read systemd's variables, and remove them from the environment so that jobs don't inherit them."""
         self._address = environment.pop("NOTIFY_SOCKET", "")
-        self.has_watchdog = bool(environment.pop("WATCHDOG_USEC", ""))
+        self._has_watchdog = bool(environment.pop("WATCHDOG_USEC", ""))
         environment.pop("WATCHDOG_PID", None)
 
     def notify_ready(self) -> None:
         self._notify("READY=1")
 
-    def notify_alive(self) -> None:
-        """Keep systemd from restarting the node (`WatchdogSec=`)."""
-        if self.has_watchdog:
-            self._notify("WATCHDOG=1")
+    def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
+        return [self._feed_watchdog] if self._has_watchdog else []
+
+    async def _feed_watchdog(self) -> None:
+        """Report that the event loop works, which keeps systemd from restarting the node (`WatchdogSec=`)."""
+        await run_periodically(lambda: self._notify("WATCHDOG=1"), WATCHDOG_INTERVAL_SECONDS)
 
     def notify_stopping(self) -> None:
         self._notify("STOPPING=1")

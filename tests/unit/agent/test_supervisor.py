@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 from contextlib import closing
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent.status import SystemdNotifier
+from dkronpy.util.tasks import cancel_and_wait
 
 
 def test_notifies_an_abstract_socket(tmp_path: Path) -> None:
@@ -26,13 +28,15 @@ def test_notifies_an_abstract_socket(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("watchdog", "told"), [({}, [b"READY=1"]), ({"WATCHDOG_USEC": "60000000", "WATCHDOG_PID": "7"}, [b"WATCHDOG=1"])]
 )
-def test_watchdog_notifications_are_only_sent_on_request(tmp_path: Path, watchdog, told) -> None:
+async def test_watchdog_notifications_are_only_sent_on_request(tmp_path: Path, watchdog, told) -> None:
     with closing(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)) as systemd:
         systemd.bind(str(tmp_path / "notify"))
         environment = {"NOTIFY_SOCKET": str(tmp_path / "notify"), **watchdog}
         supervisor = SystemdNotifier(environment)
         assert environment == {}
-        supervisor.notify_alive()
+        tasks = [asyncio.create_task(run()) for run in supervisor.background_tasks()]
+        await asyncio.sleep(0)
+        await cancel_and_wait(*tasks)
         supervisor.notify_ready()
         assert [systemd.recv(100)] == told
 
