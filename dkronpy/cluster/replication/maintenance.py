@@ -38,12 +38,11 @@ RETRY_DELAY_SECONDS: Final = 5.0
 
 
 class EtcdMaintenance:
-    """Runs the maintenance tasks while etcd has a quorum. `proxy` returns the URL of the proxy that etcd should use."""
+    """Runs the maintenance tasks while etcd has a quorum."""
 
-    def __init__(self, context: ReplicationContext, manager: MembershipManager, proxy: Callable[[], str]) -> None:
+    def __init__(self, context: ReplicationContext, manager: MembershipManager) -> None:
         self._context = context
         self._membership_manager = manager
-        self._proxy = proxy
         self._quota = context.settings.etcd_quota
         self._revisions = deque[tuple[float, int]](maxlen=3600)
         """etcd's recent revisions, with their times (monotonic)."""
@@ -139,8 +138,8 @@ class EtcdMaintenance:
         program, warning = await context.etcd.select_program_with_warning(context.membership)
         context.set_warning("etcd's version", warning)
         if rules.find_absent_voters(context.membership, context.members):
-            return context.etcd.has_outdated_options(self._proxy())
-        return context.etcd.is_outdated(program, self._proxy())
+            return context.etcd.has_outdated_options()
+        return context.etcd.is_outdated(program)
 
     async def _restart(self, state: rules.EtcdState) -> None:
         context = self._context

@@ -26,7 +26,7 @@ from dkronpy.cluster.replication.data_directory import ReplicationError
 from dkronpy.cluster.replication.etcd.process import MEMBER_MISMATCH_MESSAGE, MEMBER_REMOVED_MESSAGE
 from dkronpy.cluster.replication.maintenance import EtcdMaintenance
 from dkronpy.cluster.replication.membership_manager import MembershipManager
-from dkronpy.cluster.replication.redirection import Redirection
+from dkronpy.cluster.replication.redirect_proxy import RedirectProxy
 from dkronpy.cluster.replication.snapshots import read_progress_from_disk
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import Keys
@@ -63,7 +63,7 @@ class MemberSupervisor:
     _on_voters_changed: Callable[[], None]
 
     def __post_init__(self) -> None:
-        self._redirection = Redirection(self._context)
+        self._proxy = RedirectProxy(self._context)
         self._stall_detector = consistency.StallDetector(self._context)
         self._deadlock_detector = consistency.ElectionDeadlockDetector(self._context)
         self._started_at = self._last_quorum_at = time.monotonic()
@@ -77,7 +77,7 @@ class MemberSupervisor:
         context = self._context
         try:
             async with asyncio.TaskGroup() as group:
-                maintenance = EtcdMaintenance(context, self._membership_manager, lambda: self._redirection.proxy.url)
+                maintenance = EtcdMaintenance(context, self._membership_manager)
                 comparison = consistency.compare_periodically(context)
                 maintaining = start_critical_task(group, maintenance.run(), "the maintenance of etcd")
                 comparing = start_critical_task(group, comparison, "the comparison of the members")
@@ -91,7 +91,7 @@ class MemberSupervisor:
             context.differing_peers = ()
             context.is_deadlocked = False
             context.note_activity()
-            await self._redirection.proxy.close()
+            await self._proxy.close()
         return reason
 
     async def _wait_for_next_step(self) -> None:
@@ -170,8 +170,8 @@ class MemberSupervisor:
                 log.log(logging.WARNING if self._crashes == 1 else logging.DEBUG, "%s", context.etcd_error)
             if now >= self._next_start and (self._joining or context.directory.has_etcd_data()):
                 program = await context.etcd.select_program(context.membership)
-                await self._redirection.open_if_needed()
-                await context.etcd.start(program, context.membership, proxy=self._redirection.proxy.url)
+                await self._proxy.open_if_needed()
+                await context.etcd.start(program, context.membership)
         except (ReplicationError, OSError) as error:
             context.etcd_error = f"can't start etcd: {error}"
 
@@ -205,7 +205,7 @@ class MemberSupervisor:
             self._use_store(await context.etcd.client.open_store())
         if context.is_coordinator:  # etcd drops a change of its members while another is in progress.
             await self._membership_manager.correct_addresses()
-        await self._redirection.retire_if_done()
+        await self._proxy.retire_if_done()
         context.set_problem(self._describe_problem())
         return None
 
@@ -232,7 +232,7 @@ class MemberSupervisor:
             raise ReplicationError(f"this server can't join: {context.etcd_error}; {fix}")
         if not (self._joining or context.directory.has_etcd_data()):
             return "the data of this server's etcd is gone"
-        if self._redirection.proxy.url and context.membership.settled and context.etcd_state is not None:
+        if context.etcd.proxy_url and context.membership.settled and context.etcd_state is not None:
             # etcd may have recorded new addresses before it lost the quorum. The proxy and the certificate need them.
             await self._membership_manager.refresh()
         if (working_peer := next((peer for peer in context.peers if peer.has_quorum), None)) is not None:
@@ -245,7 +245,7 @@ class MemberSupervisor:
             )
         else:
             await self._report_missing_quorum()
-        needs_proxy = await self._redirection.open_if_needed()
+        needs_proxy = await self._proxy.open_if_needed()
         if needs_proxy or time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS:
             await self._restart_if_outdated()
         return None
@@ -306,5 +306,5 @@ class MemberSupervisor:
         except ReplicationError as error:
             self._context.etcd_error = str(error)
         else:
-            if etcd.process.is_running and etcd.is_outdated(program, self._redirection.proxy.url):
+            if etcd.process.is_running and etcd.is_outdated(program):
                 await etcd.stop(kill=True)

@@ -57,6 +57,8 @@ class LocalEtcd:
         self.process = EtcdProcess(directory.etcd, on_end)
         self.url = f"https://{HostPort(settings.advertise_host, settings.etcd_port)}"
         """Where the other members reach this one."""
+        self.proxy_url = ""
+        """The redirect proxy through which etcd should reach the other members, if any."""
         self._copied_version = ""
 
     @cached_property
@@ -154,7 +156,7 @@ class LocalEtcd:
             urls.append(self.url)
         self._certificates.renew(self._keys(), [urlsplit(url).hostname or "" for url in urls], datetime.now(UTC))
 
-    def _options(self, version: str, proxy: str) -> dict[str, str]:
+    def _options(self, version: str) -> dict[str, str]:
         """Return the options for which a running member has to restart."""
         is_wan = self._settings.profile is NetworkProfile.WAN
         experimental = "EXPERIMENTAL_" if minor_version(version) < (3, 6) else ""
@@ -170,17 +172,17 @@ class LocalEtcd:
             "ETCD_HEARTBEAT_INTERVAL": "250" if is_wan else "100",  # milliseconds
             "ETCD_ELECTION_TIMEOUT": "2500" if is_wan else "500",
             "ETCD_QUOTA_BACKEND_BYTES": str(self._settings.etcd_quota),
-            "HTTPS_PROXY": proxy,
+            "HTTPS_PROXY": self.proxy_url,
             "DKRON_ETCD_TRUSTS": certificates.fingerprint_keys(self._keys()),
         }
 
-    def is_outdated(self, program: EtcdProgram, proxy: str) -> bool:
+    def is_outdated(self, program: EtcdProgram) -> bool:
         """Whether the process runs another version, or with other options or keys."""
-        return program.version != self.process.version or self.has_outdated_options(proxy)
+        return program.version != self.process.version or self.has_outdated_options()
 
-    def has_outdated_options(self, proxy: str) -> bool:
+    def has_outdated_options(self) -> bool:
         """Whether the process runs with other options or keys."""
-        return not self._options(self.process.version, proxy).items() <= self.process.options.items()
+        return not self._options(self.process.version).items() <= self.process.options.items()
 
     @property
     def trusts_removed_key(self) -> bool:
@@ -188,7 +190,7 @@ class LocalEtcd:
         started_with = self.process.options.get("DKRON_ETCD_TRUSTS", "")
         return self.process.is_running and self._certificates.may_trust_other_keys(self._keys(), started_with)
 
-    async def start(self, program: EtcdProgram, membership: Membership, *, proxy: str = "", new: bool = False) -> None:
+    async def start(self, program: EtcdProgram, membership: Membership, *, new: bool = False) -> None:
         """Start etcd, with `new` as the first member of a cluster. An etcd without data only starts if `membership`
         lists exactly the current members."""
         listen_address = await self._resolve_listen_address()
@@ -203,7 +205,7 @@ class LocalEtcd:
             "ETCD_INITIAL_CLUSTER_STATE": "new" if new else "existing",
             "ETCD_INITIAL_CLUSTER_TOKEN": membership.era,
         }
-        self.process.start(program, self._options(program.version, proxy) | at_start)
+        self.process.start(program, self._options(program.version) | at_start)
 
     async def wait_until_leader(self) -> None:
         """Wait until a member without others has elected itself."""

@@ -77,7 +77,7 @@ class SupervisedMember:
         context.probe.others = [sound("s2"), sound("s3")]
         context.probe.refresh = AsyncMock()
         context.probe.request = AsyncMock()
-        context.etcd = Mock(url="https://old1", client=AsyncMock(), trusts_removed_key=False)
+        context.etcd = Mock(url="https://old1", proxy_url="", client=AsyncMock(), trusts_removed_key=False)
         context.etcd.client.fetch_state.side_effect = lambda: EtcdState("3.4.23", context.mirror.revision, quorum=True)
         self.update = AsyncMock()
         monkeypatch.setattr(EtcdMaintenance, "_update", self.update)

@@ -27,7 +27,9 @@ def joining(complaint: str) -> member_supervisor.MemberSupervisor:
         membership=Membership(StoreStage.MEMBER),
         me=PeerStatus("s3", StoreStage.MEMBER),
         directory=SimpleNamespace(has_etcd_data=lambda: False),
-        etcd=SimpleNamespace(process=process, select_program=nothing, start=nothing, renew_certificate=lambda _: None),
+        etcd=SimpleNamespace(
+            process=process, proxy_url="", select_program=nothing, start=nothing, renew_certificate=lambda _: None
+        ),
         probe=SimpleNamespace(others=[]),
         peers=[],
         members=[],
@@ -78,9 +80,10 @@ async def test_a_server_that_has_left_without_a_response_may_still_rejoin() -> N
 
 
 async def test_etcd_keeps_its_proxy_until_commits_have_followed_the_new_addresses() -> None:
-    redirection = joining("")._redirection
-    redirection.proxy.url = "http://proxy"
-    redirection._context.etcd.client = SimpleNamespace(linearizable_revision=AsyncMock(side_effect=[40, 41, 45]))
+    supervisor = joining("")
+    etcd = supervisor._context.etcd
+    etcd.proxy_url = "http://proxy"
+    etcd.client = SimpleNamespace(linearizable_revision=AsyncMock(side_effect=[40, 41, 45]))
     for expected in ("http://proxy", "http://proxy", ""):
-        await redirection.retire_if_done()
-        assert redirection.proxy.url == expected
+        await supervisor._proxy.retire_if_done()
+        assert etcd.proxy_url == expected

@@ -8,39 +8,69 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping
+from typing import Final
 from urllib.parse import urlsplit
 
+from dkronpy.cluster.replication import rules
+from dkronpy.cluster.replication.context import ReplicationContext
 from dkronpy.util.tasks import cancel_and_wait
 
 log = logging.getLogger(__name__)
 
+_COMMITS_AFTER_MOVE: Final = 5
+"""How many commits must follow a change of addresses before etcd restarts. The leader commits at least every second."""
+
 
 class RedirectProxy:
-    """An HTTP proxy on loopback. `routes` returns the URL to connect to for each URL that etcd may ask for."""
+    """An HTTP proxy on loopback. It sets `LocalEtcd.proxy_url` for as long as etcd needs it."""
 
-    def __init__(self, routes: Callable[[], Mapping[str, str]]) -> None:
-        self._routes = routes
+    def __init__(self, context: ReplicationContext) -> None:
+        self._context = context
         self._server: asyncio.Server | None = None
         self._tunnels: set[asyncio.Task[None]] = set()
-        self.url = ""
-        """The URL to start etcd with, or an empty string if etcd should use no proxy."""
+        self._revision_after_move = 0
 
-    async def open(self) -> None:
+    async def open_if_needed(self) -> bool:
+        """Open the proxy if etcd needs it, and return whether it does."""
+        if not self._is_needed():
+            return False
         if self._server is None:
             self._server = await asyncio.start_server(self._on_connection, "127.0.0.1", 0)
-        self.url = f"http://127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
+        self._context.etcd.proxy_url = f"http://127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
+        return True
 
-    def retire(self) -> None:
-        """Keep serving the running etcd, but let etcd's next start go without the proxy."""
-        self.url = ""
+    async def retire_if_done(self) -> None:
+        """Let etcd's next start go without the proxy, once the new addresses are safely on its disk. The running etcd
+        is still served. This requires a quorum.
+
+        etcd marks a change as committed on disk only when it writes later ones. If it restarted before then, it would
+        use the old addresses again."""
+        etcd = self._context.etcd
+        if not etcd.proxy_url:
+            return
+        if self._is_needed():
+            self._revision_after_move = 0
+            return
+        revision = await etcd.client.linearizable_revision()
+        self._revision_after_move = self._revision_after_move or revision
+        if revision >= self._revision_after_move + _COMMITS_AFTER_MOVE:
+            etcd.proxy_url = ""
 
     async def close(self) -> None:
+        self._context.etcd.proxy_url = ""
         if self._server is not None:
             self._server.close()
-            self._server = None
-            self.url = ""
         await cancel_and_wait(*self._tunnels)
+
+    def _is_needed(self) -> bool:
+        context = self._context
+        return rules.needs_redirect_proxy(context.me, context.probe.others, context.membership)
+
+    def _routes(self) -> dict[str, str]:
+        """Map every URL under which etcd may know a member to the member's current URL."""
+        urls = {peer.name: peer.url for peer in self._context.peers}
+        recorded = {member.url: urls.get(member.name, member.url) for member in self._context.membership.seats}
+        return {url: url for url in urls.values()} | recorded
 
     def _on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         tunnel = asyncio.create_task(self._tunnel(reader, writer))
