@@ -16,7 +16,6 @@ from dkronpy.cluster.replication.context import POLL_INTERVAL_SECONDS, Replicati
 from dkronpy.cluster.replication.etcd.process import LOAD_BYTES_PER_SECOND
 from dkronpy.cluster.replication.peer_probe import STATUS_TIMEOUT_SECONDS, FingerprintRequest, FingerprintResponse
 from dkronpy.cluster.replication.rules import COMPARISON_INTERVAL_SECONDS
-from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import StoreUnavailableError
 from dkronpy.util.net.sockets import probe_connection
 from dkronpy.util.periodic import run_periodically
@@ -39,7 +38,7 @@ async def compute_fingerprint(context: ReplicationContext, revision: int) -> str
 
     Two records of the scheduling leader are enough. The epoch record has the time of the leader's claim. The lease is
     written every second, so its revision shifts with every commit that only some members have."""
-    keys = Keys(context.settings.keyspace)
+    keys = context.mirror.keys
     return await context.etcd.client.fingerprint([keys.epoch(), keys.lease()], revision)
 
 

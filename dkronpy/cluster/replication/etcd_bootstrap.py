@@ -105,7 +105,7 @@ class EtcdBootstrap:
         """Use the copy from now on, and return the original store. The mirror is not reloaded and the leader is not
         elected again: with 100,000 jobs, that would delay runs by 10 s."""
         mirror = self._context.mirror
-        keys = self._context.mirror.keys
+        keys = mirror.keys
         base = revision_offset(self._context.membership)
         previous_store = self._context.store.set_backend(store, base)
         guards = [guard_unchanged(keys.epoch(), mirror.epoch), guard_unchanged(keys.cursor(), mirror.cursor)]

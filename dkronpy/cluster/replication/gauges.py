@@ -8,6 +8,7 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from dkronpy.cluster.metrics.gauges import labelled_gauge
 from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -20,20 +21,15 @@ class StoreGauges(Collector):
         self._quota_bytes = quota_bytes
         self._now = now
 
-    def describe(self) -> Iterable[Metric]:
-        return ()
-
     def collect(self) -> Iterable[Metric]:
         view = self._view()
         me = view.me
         if view.failure_tolerance is None:
             return
         help_text = "1 if this member of the store votes and has no fault."
-        healthy = GaugeMetricFamily("dkron_store_member_healthy", help_text, labels=("node",))
         failing = {*view.absent_voters, *(member.name for member in view.unhealthy_voters)}
-        for name in me.voters:
-            healthy.add_metric((name,), name not in failing)
-        yield healthy
+        is_healthy = {name: name not in failing for name in me.voters}
+        yield labelled_gauge("dkron_store_member_healthy", help_text, "node", is_healthy)
         help_text = "How many more servers may fail; negative without quorum."
         yield GaugeMetricFamily("dkron_store_failure_tolerance", help_text, view.failure_tolerance)
         yield GaugeMetricFamily("dkron_store_quota_bytes", "The size at which etcd rejects writes.", self._quota_bytes)

@@ -29,7 +29,6 @@ from dkronpy.cluster.replication.membership_manager import MembershipManager
 from dkronpy.cluster.replication.redirect_proxy import RedirectProxy
 from dkronpy.cluster.replication.snapshots import read_progress_from_disk
 from dkronpy.core.values.units import SECOND
-from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import Store, StoreUnavailableError
 from dkronpy.util.tasks import start_critical_task
 
@@ -292,8 +291,7 @@ class MemberSupervisor:
         problem = "the members of the store have no leader"
         if time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS:
             if context.progress_on_disk is None:  # By now, etcd has applied its log to its file.
-                keys = Keys(context.settings.keyspace)
-                context.progress_on_disk = await read_progress_from_disk(context.directory, keys)
+                context.progress_on_disk = await read_progress_from_disk(context.directory, context.mirror.keys)
             problem = diagnostics.explain_missing_quorum(context.view())
         context.set_problem("; ".join(filter(None, (context.etcd_error, problem))))
 

@@ -14,6 +14,7 @@ from dkronpy.cluster.replication.data_directory import Membership, StoreStage
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.collector import ChangeCollector
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Page, Put, Store, StoreEntry, StoreEvent
+from dkronpy.util.tasks import run_for_each
 
 _MAX_REVISIONS_PER_STORE: Final = 1 << 40
 _MOVED_MESSAGE: Final = "the store has moved"
@@ -156,13 +157,8 @@ class MovableStore(Store):
 async def write_all(store: Store, pairs: Iterable[tuple[str, bytes | None]]) -> dict[str, int]:
     """Put these values, and delete the keys with None. Return the revision of each key. Raises StoreError."""
     commits = contract.split_into_commits([Delete(key) if value is None else Put(key, value) for key, value in pairs])
-    outcomes = await asyncio.gather(*(store.commit([], batch) for batch in commits), return_exceptions=True)
-    revisions: dict[str, int] = {}
-    for batch, outcome in zip(commits, outcomes, strict=True):
-        if isinstance(outcome, BaseException):
-            raise outcome
-        revisions |= {operation.key: outcome for operation in batch}
-    return revisions
+    revisions = await run_for_each(commits, lambda batch: store.commit([], batch), limit=len(commits))
+    return {operation.key: revision for batch, revision in zip(commits, revisions, strict=True) for operation in batch}
 
 
 def _add_offsets(entries: Iterable[StoreEntry], offset: int) -> tuple[StoreEntry, ...]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -68,15 +69,9 @@ async def contact_known_nodes(context: ReplicationContext, gossip: Gossip) -> No
 
 
 async def _join_addresses(gossip: Gossip, addresses: list[GossipAddress]) -> None:
-    tasks = [asyncio.create_task(gossip.try_join(address), name=f"join {address}") for address in addresses]
-    try:
-        if tasks:
-            done, _ = await asyncio.wait(tasks, timeout=CONTACT_TIMEOUT_SECONDS)
-            for task in done:
-                task.result()
-    finally:
-        for task in tasks:
-            task.cancel()
+    with suppress(TimeoutError):
+        async with asyncio.timeout(CONTACT_TIMEOUT_SECONDS):
+            await asyncio.gather(*map(gossip.try_join, addresses))
 
 
 async def reject_cloned_directory(context: ReplicationContext, name: str) -> None:

@@ -23,7 +23,7 @@ from dkronpy.core.model.records import Cursor, Pause
 from dkronpy.core.planner.timing.fires import count_fires, readable_schedule
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.backup.restore import EPOCH_INCREMENT
-from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Delete, Put, Store, StoreError
 from dkronpy.storage.store.embedded.store import SqliteStore
 
@@ -48,15 +48,14 @@ async def validate_recovery(context: ReplicationContext, gossip: Gossip, request
             break
         await asyncio.sleep(POLL_INTERVAL_SECONDS / 2)
     if context.membership.stage is StoreStage.MEMBER and not context.has_quorum:
-        keys = Keys(context.settings.keyspace)
-        context.progress_on_disk = await snapshots.read_progress_from_disk(context.directory, keys)
+        context.progress_on_disk = await snapshots.read_progress_from_disk(context.directory, context.mirror.keys)
     if not request.force and (reason := diagnostics.why_recovery_is_harmful(context.view(), snapshot=snapshot)):
         raise ReplicationError(f"{reason}; to recover here anyway, add --force")
 
 
 async def plan_recovery(context: ReplicationContext, request: RecoveryRequest) -> RecoveryPlan:
     """Return what a recovery would do now, and change nothing. Raises ReplicationError."""
-    keys = Keys(context.settings.keyspace)
+    keys = context.mirror.keys
     now = context.now()
     fires: dict[str, int] = {}
     with TemporaryDirectory(dir=context.directory.path) as folder:
@@ -93,7 +92,7 @@ def latest_membership(context: ReplicationContext) -> Membership:
 
 async def build_recovered_store(context: ReplicationContext, request: RecoveryRequest) -> Path:
     """Copy the snapshot, or else this server's stopped store, to a temporary file. Raises ReplicationError."""
-    keys = Keys(context.settings.keyspace)
+    keys = context.mirror.keys
     async with _open_temporary_copy(context, context.directory.path, request, running=False) as (file, store):
         entry = await store.get(keys.epoch())
         assert entry is not None, "`_open_temporary_copy` checks that"
@@ -115,7 +114,7 @@ async def _open_temporary_copy(
     """Copy the records to recover from to a file in the folder, and open it. `running` says whether this server still
     uses its store. Raises ReplicationError."""
     directory = context.directory
-    keys = Keys(context.settings.keyspace)
+    keys = context.mirror.keys
     file = None
     try:
         if request.file is not None:
