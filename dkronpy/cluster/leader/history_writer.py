@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
@@ -200,12 +200,15 @@ class HistoryWriter:
 
     async def _find_deleted_runs(self, keys: Iterable[ExecutionKey]) -> set[ExecutionKey]:
         """Return the executions that were deleted while their output waited. Retention would never find that output."""
-        late = [key for key in keys if self._is_late(key) and not self._is_being_renamed(key[0])]
-        if not late:
-            return set()
+        late = {key for key in keys if self._is_late(key)}
+        return late.difference(await self._read_existing_runs(late)) if late else set()
+
+    async def _read_existing_runs(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Execution | None]:
+        """Return the records of the executions that were not deleted. None means that a rename has yet to move it."""
         await self._history.catch_up()
-        records = await asyncio.gather(*(self._history.get(*key) for key in late))
-        return {key for key, record in zip(late, records, strict=True) if record is None}
+        renamed = {key for key in keys if self._is_being_renamed(key[0])}  # A rename may end during the reads.
+        records = await asyncio.gather(*(self._history.get(*key) for key in keys))
+        return {key: record for key, record in zip(keys, records, strict=True) if record is not None or key in renamed}
 
     async def _write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         """Write executions and output. What the history rejects is left out, so that it can't block the queue."""
@@ -225,7 +228,6 @@ class HistoryWriter:
 
     async def _write_late_reports(self) -> None:
         """Write one batch of late reports. A node that returns may bring thousands, and new results wait meanwhile."""
-        await self._history.catch_up()
         reports: dict[ExecutionKey, ExecutionEnded] = {}
         size = taken = 0
         for report in islice(self._late_reports, min(self._batch_limit, MAX_LATE_REPORTS_PER_BATCH)):
@@ -234,15 +236,15 @@ class HistoryWriter:
             size += len(report.tail)
             if size > MAX_BATCH_BYTES:
                 break
-        renamed = {key for key in reports if self._is_being_renamed(key[0])}  # A rename may end during the reads.
-        records = await asyncio.gather(*(self._history.get(*key) for key in reports))
+        records = await self._read_existing_runs(reports.keys())
         executions: list[Execution] = []
         chunks: list[OutputChunk] = []
         output: list[tuple[ExecutionKey, int]] = []
-        for report, record in zip(reports.values(), records, strict=True):
-            if record is None and report.key not in renamed:  # The job has been deleted, so its output isn't needed.
+        for report in reports.values():
+            if report.key not in records:  # The job has been deleted, so its output isn't needed.
                 output.append((report.key, report.size))
                 continue
+            record = records[report.key]
             if record is not None and (record.state is ExecutionState.LOST or record == record.without_details):
                 executions.append(with_result(record, report))
             if (tail := _tail(report)) is not None:
