@@ -41,6 +41,10 @@ class OutputBacklogs:
 
     def note_session_end(self, node: str) -> None:
         self._known_nodes.discard(node)
+        # A node that never returns would otherwise leave its last report behind.
+        for silent in self._reports.keys() - self._known_nodes:
+            if not self.has_backlog(silent):
+                del self._reports[silent]
 
     def note_history_outage(self) -> None:
         self._known_nodes.clear()

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from dkronpy.cluster.leader.output_backlogs import REPORT_LIFETIME_SECONDS
+from dkronpy.cluster.leader.output_backlogs import REPORT_LIFETIME_SECONDS, OutputBacklogs
 from dkronpy.core.model.nodes.messages import ExecutionEnded, OutputPart, OutputStored
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.planner.state.load import MAX_WAITING_OUTPUTS
@@ -70,6 +70,18 @@ async def test_an_outage_does_not_excuse_an_earlier_backlog():
         await asyncio.sleep(10)
         assert await is_busy_after(bench, session, MAX_WAITING_OUTPUTS + 100)
         assert not await is_busy_after(bench, session, MAX_WAITING_OUTPUTS + 99)
+
+
+def test_the_expired_report_of_a_departed_node_is_dropped():
+    now = 0.0
+    backlogs = OutputBacklogs(lambda: now)
+    backlogs.record("departed", 5)
+    backlogs.record("connected", 5)
+    backlogs.note_session_end("departed")
+    assert backlogs.has_backlog("departed")
+    now += REPORT_LIFETIME_SECONDS
+    backlogs.note_session_end("other")
+    assert backlogs._reports.keys() == {"connected"}
 
 
 @pytest.mark.parametrize("run", ["in flight", "stored", "deleted", "being renamed"])
