@@ -110,14 +110,9 @@ class RemoteSession:
     def __init__(self, channel: RpcChannel[ToLeader | AttachRejected], attach: Attach) -> None:
         self.node = channel.peer
         self.encrypted = channel.encrypted
-        self._channel = channel
+        self.send = channel.send
+        self.close = channel.close
         channel.send(attach)
-
-    def send(self, message: ToNode) -> None:
-        self._channel.send(message)
-
-    def close(self) -> None:
-        self._channel.close()
 
 
 class LocalSession:
@@ -172,7 +167,7 @@ class _ConnectAttempts:
         self._logged = sessions.connect_errors.setdefault(node, set())
 
     def succeeded(self) -> None:
-        self._backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
+        self._backoff.reset()
         self._logged.clear()
 
     def failed(self, reason: str) -> None:

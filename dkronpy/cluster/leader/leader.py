@@ -125,10 +125,6 @@ class Leader:
         """Whether `run` has returned because the clock jumped."""
 
     @property
-    def epoch(self) -> int:
-        return self._scheduler.epoch
-
-    @property
     def faults(self) -> list[str]:
         """What keeps this leader from working, as messages for users."""
         faults: list[str] = []
@@ -159,7 +155,7 @@ class Leader:
         for name in self._scheduler.finished_ephemeral_jobs():
             self._deletions.delete_job(name)
         role = f", {reason}" if (reason := resources.suspension.reason) else ""
-        log.info("leading: %d jobs%s", len(resources.mirror.jobs), role, extra={"epoch": self.epoch})
+        log.info("leading: %d jobs%s", len(resources.mirror.jobs), role, extra={"epoch": self._scheduler.epoch})
         try:
             async with asyncio.TaskGroup() as group:
                 workers = (self._history, self._statistics, self._deletions, *self._tasks, self._executors)

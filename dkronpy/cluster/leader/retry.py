@@ -18,7 +18,6 @@ async def retry(
     errors: type[Exception] | tuple[type[Exception], ...],
     warning: str,
     next_delay_seconds: Callable[[], float],
-    **log_fields: object,
 ) -> T:
     """Call `work` until it raises none of the `errors`, and return its result. The first failure logs the warning."""
     failures = FirstFailureLogger(log)
@@ -26,5 +25,5 @@ async def retry(
         try:
             return await work()
         except errors as error:
-            failures.failed("%s, trying again: %s", warning, error, **log_fields)
+            failures.failed("%s, trying again: %s", warning, error)
             await asyncio.sleep(next_delay_seconds())

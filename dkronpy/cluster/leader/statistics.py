@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from copy import copy
 from functools import partial
 from itertools import islice
@@ -25,6 +24,7 @@ from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.planner.counters import DigestPosition
 from dkronpy.storage.history.contract import History, HistoryError
 from dkronpy.util.buffers import trimmed
+from dkronpy.util.tasks import wait_for_event
 from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
@@ -136,9 +136,7 @@ class StatisticsWriter:
             if self._due:
                 await self._retry(partial(self._write, list(islice(self._due, JOBS_PER_WRITE))))
                 continue
-            with suppress(TimeoutError):
-                async with asyncio.timeout_at(self._next_round if self._changed else None):
-                    await self._wake.wait()
+            await wait_for_event(self._wake, self._next_round - loop.time() if self._changed else None)
 
     def _stored(self, name: str) -> _StoredStatistics | None:
         summary = self._summaries.get(name)

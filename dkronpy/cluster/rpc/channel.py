@@ -181,7 +181,6 @@ class RpcChannel(Generic[In]):
         self,
         socket: Socket,
         peer: str,
-        version: int,
         secret: HandshakeSecret,
         side: str,
         message_type: Any,
@@ -190,7 +189,6 @@ class RpcChannel(Generic[In]):
     ) -> None:
         other = "server" if side == "client" else "client"
         self.peer = peer
-        self.version = version
         self.offset = offset
         self._socket = socket
         self._revoked = revoked
@@ -342,7 +340,7 @@ async def client_handshake(
     await socket.send_bytes(secret.proof("client"))
     offset = ClockOffset(welcome.time - sent_at - error, error)
     revoked = _revocation_check(key, keys)
-    return RpcChannel(socket, welcome.node, welcome.version, secret, "client", message_type, offset, revoked)
+    return RpcChannel(socket, welcome.node, secret, "client", message_type, offset, revoked)
 
 
 async def server_handshake(
@@ -379,7 +377,7 @@ async def server_handshake(
         secret.verify_proof("client", proof)
     except AuthenticationError as error:
         raise ChannelError(f"{hello.node[:100]!r}: {error}") from error
-    return RpcChannel(socket, hello.node, version, secret, "server", message_type, revoked=_revocation_check(key, keys))
+    return RpcChannel(socket, hello.node, secret, "server", message_type, revoked=_revocation_check(key, keys))
 
 
 def _revocation_check(key: bytes | None, keys: KeyProvider) -> Callable[[], bool]:

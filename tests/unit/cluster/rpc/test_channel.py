@@ -25,7 +25,7 @@ class Socket:
 async def sent(*bursts: str, gather: float) -> list[list[str]]:
     """Send each letter of each burst as a message, and return the frames."""
     socket = Socket()
-    channel: RpcChannel[str] = RpcChannel(socket, "peer", 1, HandshakeSecret(None, b""), "server", str)
+    channel: RpcChannel[str] = RpcChannel(socket, "peer", HandshakeSecret(None, b""), "server", str)
     writing = asyncio.create_task(channel.write(gather))
     for burst in bursts:
         for letter in burst:

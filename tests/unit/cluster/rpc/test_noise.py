@@ -78,7 +78,6 @@ async def test_damaged_frames_are_rejected(key: bytes | None) -> None:
         channel: RpcChannel[Any] = RpcChannel(
             OneFrame(damaged(rng, sound)),
             "s1",
-            1,
             HandshakeSecret(key, b"greeting"),
             "server",
             ToLeader,
