@@ -24,6 +24,7 @@ _FILE_INFO = SettingInfo(SettingGroup.NODE, "FILE", _FILE_HELP)
 _FILE_DEFAULT = "dkron.yml, .yaml, .json or .toml in /etc/dkron, ~/.dkron or ./config"
 CONFIG_FILE_KEY = SettingKey("config", "config", ValueKind.ONE, _FILE_INFO, _FILE_DEFAULT)
 """The only key that a file can't hold."""
+_ALL_KEYS = (*SETTING_KEYS.values(), CONFIG_FILE_KEY)
 _DKRON_CHART_FILE = Path("/etc/dkron/dkron.yaml")
 
 
@@ -51,9 +52,8 @@ def load(
     `search` replaces the directories in which the file is looked for. Arguments that belong to no flag are appended to
     `positional_arguments`, or are errors if that is None. Raises SettingsError with every problem and its source."""
     diagnostics = ConfigDiagnostics()
-    all_keys = (*SETTING_KEYS.values(), CONFIG_FILE_KEY)
-    flags = sources.read_flags(argv, all_keys, diagnostics, positional_arguments)
-    overrides = sources.read_environment(environ, all_keys, diagnostics) | flags
+    flags = sources.read_flags(argv, _ALL_KEYS, diagnostics, positional_arguments)
+    overrides = sources.read_environment(environ, _ALL_KEYS, diagnostics) | flags
     directories = config_directories(environ) if search is None else search
     config = overrides.pop("config", None)
     if config is not None and _is_placeholder_of_dkrons_chart(config, environ):
@@ -103,10 +103,9 @@ def _find_warnings(settings: Settings, raw: Mapping[str, RawSetting]) -> Iterato
 
 def add_agent_arguments(parser: argparse.ArgumentParser, groups: Iterable[SettingGroup] = SettingGroup) -> None:
     """Add the flags of `dkron agent` to a parser, for its help only: `load` parses them."""
-    keys = (*SETTING_KEYS.values(), CONFIG_FILE_KEY)
     for group in groups:
         section = parser.add_argument_group(group.value)
-        for key in keys:
+        for key in _ALL_KEYS:
             if key.info.group is not group:
                 continue
             help_text = f"{key.info.description} (default: {key.default})".replace("%", "%%")

@@ -483,7 +483,7 @@ class Settings(SignInSettings, NotificationSettings):
 
     metrics_addr: Annotated[
         HostPort | None,
-        values.optional_address(METRICS_PORT),
+        values.address(METRICS_PORT, optional=True),
         _metrics_info(
             "ADDR",
             "an extra address on which a server serves /metrics without a token or TLS. Per-job metrics are left out, "
@@ -633,9 +633,7 @@ class Settings(SignInSettings, NotificationSettings):
 def _kind(setting: SettingField, info: SettingInfo) -> ValueKind:
     if info.kind is not None:
         return info.kind
-    if setting.type is bool:
-        return ValueKind.SWITCH
-    kinds: dict[object, ValueKind] = {tuple: ValueKind.LIST, dict: ValueKind.TAGS}
+    kinds: dict[object, ValueKind] = {bool: ValueKind.SWITCH, tuple: ValueKind.LIST, dict: ValueKind.TAGS}
     return kinds.get(setting.type, ValueKind.ONE)
 
 

@@ -5,10 +5,9 @@ The input is a text, a list of texts, or for tags a list of `name=value`. Values
 from __future__ import annotations
 
 import base64
-import binascii
 import re
 from collections.abc import Callable, Iterable, Mapping
-from enum import Enum, StrEnum
+from enum import StrEnum
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from pathlib import Path
@@ -148,15 +147,13 @@ def choice(members: type[StrEnum], aliases: Mapping[str, str] | None = None) -> 
     names = {member.value: member for member in members}
     names |= {alias: members(name) for alias, name in (aliases or {}).items()}
 
-    def parse(value: Any) -> Any:
-        if isinstance(value, Enum) or not isinstance(value, str):
-            return value
+    def parse(value: str) -> StrEnum:
         if value.lower() not in names:
             allowed = ", ".join(member.value for member in members)
             raise ValueError(f'"{value}" must be one of {allowed}{did_you_mean(value, names)}')
         return names[value.lower()]
 
-    return Parser(parse)
+    return _from_text(parse)
 
 
 def duration(minimum: DurationNs = 0) -> Parser:
@@ -183,14 +180,9 @@ def size(minimum: int) -> Parser:
     return Parser(parse)
 
 
-def address(default_port: int) -> Parser:
-    """Parse an address to listen on."""
-    return _from_text(lambda text: parse_address(text, default_port))
-
-
-def optional_address(default_port: int) -> Parser:
-    """Parse an address to listen on; an empty text means none."""
-    return _from_text(lambda text: parse_address(text, default_port), optional=True)
+def address(default_port: int, *, optional: bool = False) -> Parser:
+    """Parse an address to listen on. With `optional`, an empty text means none."""
+    return _from_text(lambda text: parse_address(text, default_port), optional=optional)
 
 
 def parse_peer(value: str, default_port: int) -> HostPort:
@@ -245,12 +237,11 @@ def template(value: str) -> str:
     return value
 
 
-@Parser
-def statsd_tags(value: Any) -> Any:
-    for tag in value:
-        if not _STATSD_TAG_PATTERN.fullmatch(str(tag)):
-            raise ValueError(f'"{tag}" must be a name or NAME:VALUE, such as role:web, without blanks, | or #')
-    return tuple(map(str, value))
+@_from_each_text
+def statsd_tags(tag: str) -> str:
+    if not _STATSD_TAG_PATTERN.fullmatch(tag):
+        raise ValueError(f'"{tag}" must be a name or NAME:VALUE, such as role:web, without blanks, | or #')
+    return tag
 
 
 name = _matching(_NAME_PATTERN, "1 to 128 letters (A-Z, a-z), digits, dots, dashes or underscores", allow_empty=False)
@@ -302,22 +293,21 @@ def history(value: str) -> str:
     return f"sqlite:{expand_path(rest)}"
 
 
-@Parser
-def origins(value: Any) -> Any:
-    sites = tuple(str(item).lower().rstrip("/") for item in value)
-    for site in sites:
-        if site != "*" and not _ORIGIN_PATTERN.fullmatch(site):
-            raise ValueError(f'"{site}" is not an origin: write https://HOST or https://HOST:PORT, or * for every site')
-    return sites
+@_from_each_text
+def origins(text: str) -> str:
+    site = text.lower().rstrip("/")
+    if site != "*" and not _ORIGIN_PATTERN.fullmatch(site):
+        raise ValueError(f'"{site}" is not an origin: write https://HOST or https://HOST:PORT, or * for every site')
+    return site
 
 
-def _web_address(value: Any) -> Any:
-    if value and isinstance(value, str) and not _WEB_ADDRESS_PATTERN.fullmatch(value):
+def _web_address(value: str) -> str:
+    if value and not _WEB_ADDRESS_PATTERN.fullmatch(value):
         raise ValueError(f'"{value}" must be an address such as https://cron.example.com or https://example.com/cron')
-    return value.rstrip("/") if isinstance(value, str) else value
+    return value.rstrip("/")
 
 
-web_address = Parser(_web_address)
+web_address = _from_text(_web_address)
 """Parse the address of a web site, which may have a path; an empty text means none."""
 issuer = _matching(_WEB_ADDRESS_PATTERN, "the provider's URL, such as https://login.example.com/realms/main")
 """Check the URL of an identity provider. Providers compare it as it is written, so a slash at its end stays."""
@@ -357,7 +347,7 @@ def parse_key(value: str) -> bytes:
     """Decode the cluster's key, which may be empty, from base64. Raises ValueError, which never holds the key."""
     try:
         key = base64.b64decode(value, validate=True)
-    except (binascii.Error, ValueError):
+    except ValueError:
         raise ValueError(f"the key is not base64: {_KEY_FORMAT_HINT}") from None
     if key and len(key) not in _KEY_SIZES_BYTES:
         raise ValueError(f"the key has {len(key)} bytes: {_KEY_FORMAT_HINT}")
