@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections import deque
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -97,9 +98,10 @@ def read_flags(
     problems, or are added to `positionals`."""
     flags = {name: key for key in keys for name in _names(key.flag, key)}
     settings: dict[str, RawSetting] = {}
-    arguments = iter(argv)
+    arguments = deque(argv)
     previous_flag = discovery_flag = ""
-    for argument in arguments:
+    while arguments:
+        argument = arguments.popleft()
         if discovery_flag and not argument.startswith("-") and (positionals is None or is_provider_line(argument)):
             # The shell has split an unquoted `provider=…` specification, and this part may be a secret.
             problem = f"{discovery_flag}: put the provider's whole line in single quotes"
@@ -123,16 +125,12 @@ def read_flags(
             continue
         is_switch = name in IGNORED_SWITCHES if key is None else key.kind is ValueKind.SWITCH
         if not equals:
-            value = "true" if is_switch else next(arguments, None)
-            if value is None or (value.startswith("--") and value.partition("=")[0][2:] in flags):
+            is_before_flag = arguments and arguments[0].startswith("--") and arguments[0].partition("=")[0][2:] in flags
+            if not is_switch and (is_before_flag or not arguments):
                 placeholder = key.info.placeholder if key else "VALUE"
                 diagnostics.problems.append(f"{source}: the value is missing: write {source}={placeholder}")
-                if value is None:
-                    break
-                # The next argument is another flag, so put it back.
-                arguments = iter([value, *arguments])
                 continue
-            text = value
+            text = "true" if is_switch else arguments.popleft()
         discovery_flag = source if key is not None and key.kind is ValueKind.PEERS and is_provider_line(text) else ""
         if key is None:
             diagnostics.warn_ignored(name, source)

@@ -50,6 +50,14 @@ def write(directory, content, name="dkron.yml"):
     return path
 
 
+def test_the_flags_after_one_without_its_value_are_still_checked():
+    assert error_of("--region", "--server", "--rpc-port=x", "--tag").splitlines() == [
+        "--region: the value is missing: write --region=NAME",
+        "--tag: the value is missing: write --tag=NAME=VALUE",
+        '--rpc-port: "x" must be a whole number from 0 to 65535',
+    ]
+
+
 def test_defaults():
     loaded = load([], {}, search=[])
     found = loaded.settings
