@@ -157,8 +157,11 @@ class MovableStore(Store):
 async def write_all(store: Store, pairs: Iterable[tuple[str, bytes | None]]) -> dict[str, int]:
     """Put these values, and delete the keys with None. Return the revision of each key. Raises StoreError."""
     commits = contract.split_into_commits([Delete(key) if value is None else Put(key, value) for key, value in pairs])
-    revisions = await run_for_each(commits, lambda batch: store.commit([], batch), limit=len(commits))
-    return {operation.key: revision for batch, revision in zip(commits, revisions, strict=True) for operation in batch}
+    outcomes = await run_for_each(commits, lambda batch: store.commit([], batch), limit=len(commits))
+    revisions: dict[str, int] = {}
+    for batch, outcome in zip(commits, outcomes, strict=True):
+        revisions |= {operation.key: outcome for operation in batch}
+    return revisions
 
 
 def _add_offsets(entries: Iterable[StoreEntry], offset: int) -> tuple[StoreEntry, ...]:
