@@ -13,7 +13,7 @@ import socket
 import sys
 import termios
 import time
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from contextlib import suppress
 from functools import partial
 from typing import Final, cast
@@ -46,6 +46,8 @@ class HttpConnection(ResponseHandler):
         self._request_bytes = 0
         self._retires_at = self._usable_until = time.monotonic() + _MAX_AGE_SECONDS
         self._closed_at = 0.0
+        self._report_loss: Callable[[], None] | None = None
+        """Set if the connection was lost while the parser was paused."""
         self.idle_since = 0.0
         self.closed_before_request = False
         """Whether it is certain that the server closed the connection before the latest request arrived."""
@@ -103,7 +105,10 @@ class HttpConnection(ResponseHandler):
 
     def connection_lost(self, exc: BaseException | None) -> None:
         self._closed_at = time.monotonic()
-        super().connection_lost(exc)
+        if self._reading_paused:  # TLS reports the end even then, and aiohttp would drop what it has yet to parse.
+            self._report_loss = partial(self.connection_lost, exc)
+        else:
+            super().connection_lost(exc)
 
     def eof_received(self) -> None:
         # The server's last packet has acknowledged all that it had received by then. TIOCOUTQ counts the other bytes.
@@ -116,6 +121,9 @@ class HttpConnection(ResponseHandler):
         # aiohttp calls this whenever a piece of the body is read. After a complete response, there is nothing to parse.
         if self._reading_paused or (self._payload is not None and not self._payload.is_eof()):
             super().resume_reading(resume_parser)
+            if self._report_loss is not None and not self._reading_paused:
+                self._loop.call_soon(self._report_loss)  # Not at once, because the parser may be the caller.
+                self._report_loss = None
 
     def data_received(self, data: bytes) -> None:
         super().data_received(data)

@@ -217,6 +217,29 @@ async def test_compressed_responses_are_read_whole(size: int) -> None:
     assert (outcome.error, b"".join(pieces) == b"x" * size) == ("", True)
 
 
+@pytest.mark.parametrize("framing", ["length", "chunks", "none", "too long"])
+async def test_a_long_response_is_read_whole_although_tls_has_closed(tmp_path: Path, framing: str) -> None:
+    body = b"x" * 3_000_000
+    packed = gzip.compress(body)
+    rest = {
+        "length": b"Content-Length: %d\r\n\r\n%b" % (len(packed), packed),
+        "chunks": b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%b\r\n0\r\n\r\n" % (len(packed), packed),
+        "none": b"\r\n" + packed,
+        "too long": b"Content-Length: %d\r\n\r\n%b" % (len(packed) + 1, packed),
+    }[framing]
+    tls = equip(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), make_certificates(tmp_path), "server")
+    pieces: list[bytes] = []
+    client = HttpJobClient()
+    async with raw_server(HEAD + b"Content-Encoding: gzip\r\n" + rest, None, tls) as server:
+        config = parse_http({"method": "GET", "url": f"https://{server.address}/", "tlsNoVerifyPeer": "true"})
+        outcome = await client.run(DISPATCH, config, pieces.append)
+        await client.close()
+    if framing == "too long":
+        assert "breaks off after 3000000 bytes" in outcome.error
+    else:
+        assert (outcome.error, b"".join(pieces) == body) == ("", True)
+
+
 async def test_a_kill_takes_precedence_over_a_timeout_at_the_same_moment(monkeypatch: pytest.MonkeyPatch) -> None:
     def kill(_progress: RequestProgress) -> tuple[str, str]:
         call.cancel()
