@@ -59,6 +59,8 @@ class RequestTemplate:
         self._start = f"{parts.method} {url.origin() if route.proxy and not route.is_ssl() else ''}"
         self._headers = "".join(f"{name}: {value}\r\n" for name, value in route.headers.items())
         self.connection_key = route.connection_key
+        self.asks_to_close = any("close" in value.lower() for value in route.headers.getall("Connection", ()))
+        """Whether the server will close the connection after its response, which need not say so."""
 
     def encode(self, target: str, body: bytes, webhook_id: str, signing_keys: Sequence[bytes]) -> bytes:
         """Return the request, with a signature of this moment if there are keys."""

@@ -104,6 +104,8 @@ class HttpSender:
             request = template.encode(target, body, webhook_id, signing_keys)
             connection, response = await self._send(template, request, progress)
             progress.response = response
+            if template.asks_to_close:
+                connection.force_close()
             try:
                 headers = response.headers
                 location = response.status in _REDIRECT_CODES and (headers.get("Location") or headers.get("URI"))

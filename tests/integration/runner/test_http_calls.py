@@ -144,6 +144,17 @@ async def test_a_connection_is_kept_as_long_as_the_server_says(client: HttpJobCl
     assert len(server.connections) == count
 
 
+@pytest.mark.parametrize("header", ["Connection: close", "connection: TE, Close"])
+async def test_a_connection_is_not_kept_if_the_job_has_asked_to_close_it(client: HttpJobClient, header: str):
+    async def close_late(reader: asyncio.StreamReader, _: asyncio.StreamWriter) -> None:
+        await reader.read(1)
+
+    async with raw_server(b"HTTP/1.1 204 No Content\r\n\r\n", close_late) as server:
+        for _ in range(2):
+            assert await call(client, f"http://{server.address}/", headers=json.dumps([header])) == ""
+    assert len(server.heard) == 2
+
+
 async def test_idle_connections_are_limited_and_expire(monkeypatch: pytest.MonkeyPatch, client: HttpJobClient):
     monkeypatch.setattr(connections, "_MAX_IDLE_CONNECTIONS", 1)
     monkeypatch.setattr(connections, "_SWEEP_INTERVAL_SECONDS", 0.01)
