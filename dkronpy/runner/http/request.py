@@ -93,6 +93,8 @@ def follow_redirect(parts: RequestParts, target: str, status: int, location: str
     if url.scheme not in ("http", "https"):
         raise aiohttp.NonHttpUrlRedirectClientError(location)
     dropped = frozenset[str]() if is_same_origin else _CREDENTIAL_HEADERS
+    if url.host != current.host:
+        dropped |= {"host"}
     if drops_body(parts.method, status):
         parts = parts._replace(method="GET")
         dropped |= {"content-length"}

@@ -21,6 +21,7 @@ from dkronpy.core.model.nodes.messages import OutputGrew
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import parse_http
 from dkronpy.runner.http import HttpJobClient, connections, host_queue
+from dkronpy.runner.http.request import RequestParts, follow_redirect
 from tests.integration.runner.conftest import Agent
 from tests.integration.runner.test_http_failures import DISPATCH, get
 from tests.support.certificates import equip, make_certificates
@@ -121,6 +122,12 @@ async def test_a_redirect_keeps_the_key_but_takes_no_credentials_elsewhere(clien
     assert (last.method, last.body, last.headers["x-a"]) == (method, body, "b")
     assert last.headers["webhook-id"] == server.calls[0].headers["webhook-id"]
     assert not last.headers.keys() & {"authorization", "cookie", "webhook-signature", "webhook-timestamp"}
+
+
+@pytest.mark.parametrize(("location", "is_kept"), [("/b", True), ("https://a.test/", True), ("http://b.test/", False)])
+def test_a_redirect_takes_the_header_host_to_no_other_host(location: str, is_kept: bool):
+    parts = RequestParts("GET", "http://a.test", (("Host", "shop.test"),), None, bypass_proxy=False)
+    assert follow_redirect(parts, "/", 302, location)[0].headers == (parts.headers if is_kept else ())
 
 
 # ---- Connections
