@@ -144,8 +144,11 @@ def _convert_cron_job(draft: ImportedJob, manifest: Object, names: UniqueNameGen
     texts = {key: scalar_text(value) or "" for key, value in entries.items()}
     fitting = {key: value for key, value in texts.items() if key and max(len(key), len(value)) <= _MAX_METADATA_CHARS}
     if texts != fitting:
-        keys = ", ".join({*texts} - {*fitting})
+        keys = ", ".join(key for key in texts if key not in fitting)
         draft.add_change(ChangeKind.LEFT_OUT, f"some labels and annotations are too long and are not imported: {keys}")
+    if surplus := [*fitting][_MAX_METADATA_ENTRIES:]:
+        note = f"only {_MAX_METADATA_ENTRIES} labels and annotations fit, so these are not imported"
+        draft.add_change(ChangeKind.LEFT_OUT, f"{note}: {', '.join(surplus)}")
     draft.document["metadata"] = dict(list(fitting.items())[:_MAX_METADATA_ENTRIES], imported_from=draft.location)
     if namespace := text_at(metadata, "namespace"):
         draft.document["metadata"]["imported_name"] = f"{namespace}/{name}"

@@ -245,6 +245,16 @@ def test_the_mark_of_a_cutover_is_no_metadata(suspend: bool) -> None:
     assert (job.was_cut_over, "dkronpy/switched" in job.document["metadata"]) == (suspend, False)
 
 
+def test_labels_and_annotations_that_are_left_out_are_named_in_order() -> None:
+    document = manifest()
+    document["metadata"]["labels"] = {f"k{number}": "x" for number in range(92)}
+    document["metadata"]["annotations"] = dict.fromkeys("fedcba", "x" * 1001)
+    job = one(document)
+    too_long, too_many = (change.text for change in job.changes if "labels and annotations" in change.text)
+    assert (too_long.rpartition(": ")[2], too_many.rpartition(": ")[2]) == ("f, e, d, c, b, a", "k90, k91")
+    assert ("k89" in job.document["metadata"], "k90" in job.document["metadata"]) == (True, False)
+
+
 def test_numbers_and_texts_that_say_the_same() -> None:
     ((_, document),) = parse_manifests("args: [1.10, -p, 80, true, 0815]\nenv: [{name: A, value: 1.10}]", "a.yml")
     assert isinstance(document, dict)
