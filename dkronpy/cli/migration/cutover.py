@@ -102,7 +102,8 @@ def run_cutover(context: CommandContext, arguments: Namespace) -> ExitCode:
             context.warn(f"warning: {name} is disabled here, so no side runs it until you enable it")
     reached = arguments.by_hand or arguments.cancel or all(move["side"] == direction.side for move in shown)
     # A shadow is on the old scheduler's side even if its counterpart could not be resumed.
-    called_off = any(moves[name]["failure"] for name in begun)
+    # An ephemeral job deletes itself as soon as it has succeeded here.
+    called_off = any(moves[name]["failure"] if name in moves else not jobs[name]["ephemeral"] for name in begun)
     return ExitCode.OK if reached and not (refused or called_off) else ExitCode.FAILED
 
 
@@ -135,7 +136,11 @@ def _wait(
     while _is_in_progress(direction, moves, dependent) and time.monotonic() < deadline:
         time.sleep(_POLL_INTERVAL_SECONDS)
         try:
-            moves.update((move["job_name"], move) for move in context.client.moves() if move["job_name"] in moves)
+            current = {move["job_name"]: move for move in context.client.moves() if move["job_name"] in moves}
+            for name in sorted(moves.keys() - current.keys()):
+                context.warn(f"{name} has been deleted, or no longer has an old scheduler")
+            moves.clear()
+            moves.update(current)
             reasons = {move["waiting"] for move in moves.values() if move["waiting"]}
         except (Unreachable, Unavailable) as error:
             reasons = {str(error)}

@@ -57,6 +57,15 @@ def test_a_switch_that_is_called_off(dkron: Dkron, server: FakeServer) -> None:
     assert "called off: no right" in result.out
 
 
+@pytest.mark.parametrize(("ephemeral", "code"), [(True, 0), (False, 1)])
+def test_no_wait_for_a_job_that_is_gone(dkron: Dkron, server: FakeServer, ephemeral: bool, code: int) -> None:
+    server.on("GET", "/v1/jobs", [{"name": "a", "parent_job": "", "depends_on": None, "ephemeral": ephemeral}])
+    server.on("GET", "/v1/moves", [])
+    result = dkron("cut-over", "a", "--timeout", "5")
+    polls = [request for request in server.seen("GET") if request.path == "/v1/moves"]
+    assert (result.code, len(polls), "a has been deleted" in result.err) == (code, 1, True)
+
+
 def test_a_shadow_whose_old_job_cannot_be_resumed(dkron: Dkron, server: FakeServer) -> None:
     server.on("POST", "/v1/jobs/a/give-back", move("a", "giving_back"))
     server.on("GET", "/v1/moves", [move("a", "there", failure="no right")])
