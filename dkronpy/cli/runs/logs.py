@@ -7,7 +7,8 @@ from __future__ import annotations
 import time
 import zlib
 from argparse import ArgumentTypeError, Namespace
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
@@ -59,9 +60,23 @@ def print_output(context: CommandContext, job: str, execution: str) -> None:
         end = chunk.offset + len(chunk.data)
 
 
+def fetch_executions(
+    client: Client, job: str, query: Mapping[str, str], *, limit: int, page: int = 100
+) -> Iterator[Execution]:
+    """Like `Client.executions`, but also find the history that an ephemeral job has left behind."""
+    executions = client.executions(job, query, limit=limit, page=page)
+    try:
+        first = [*islice(executions, 1)]
+    except NotFound:
+        executions = client.executions("", {**query, "job": job}, limit=limit, page=page)
+        if not (first := [*islice(executions, 1)]):
+            raise
+    return chain(first, executions)
+
+
 def fetch_newest_execution(client: Client, job: str) -> Execution | None:
     """Return the newest execution of a job that has started; None if there is none."""
-    executions = client.executions(job, {"output_size_limit": "0"}, limit=100)
+    executions = fetch_executions(client, job, {"output_size_limit": "0"}, limit=100)
     # Attempt 0 is a record of a run that never started, such as a skipped one.
     return next((execution for execution in executions if execution["attempt"]), None)
 

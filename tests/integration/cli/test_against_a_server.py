@@ -135,6 +135,18 @@ def test_the_result_of_an_ephemeral_job_outlives_it(agent: Agent, dkron: Dkron) 
     found = agent.get(f"/v1/jobs/once/runs/{run['run_id']}")
     assert (run["output"], found["success"], found["executions"]) == ("done\n", True, [run])
     assert dkron("execution", "output", "once", run["id"]) == "done\n"
+    for command in (("job", "logs"), ("job", "logs", "--follow"), ("execution", "tail")):
+        assert dkron(*command, "once") == "done\n"
+    assert dkron.json("execution", "list", "--job", "once") == [run]
+    assert [row["runs"] for row in dkron.json("execution", "stats", "once")] == [1]
+
+
+def test_the_history_of_a_job_that_somebody_has_deleted_is_gone(agent: Agent, dkron: Dkron) -> None:
+    agent.job("dropped", "echo done", schedule="@manually")
+    dkron("job", "run", "dropped", "--wait")
+    dkron("job", "delete", "dropped")
+    assert "there is no job 'dropped'" in dkron("job", "logs", "dropped", code=3)
+    dkron("execution", "list", "--job", "dropped", code=3)
 
 
 def test_pretty_lists_need_no_output(dkron: Dkron) -> None:
