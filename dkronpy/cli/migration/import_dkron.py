@@ -99,6 +99,8 @@ def import_dkron(context: CommandContext, arguments: Namespace) -> ExitCode:
 
     def read() -> DkronDump:
         if source.startswith(("http://", "https://")):
+            if arguments.executions:  # Release 0.3.0 accepts the option here, so it is no error.
+                context.warn("warning: --executions is ignored, because a running Dkron has its own executions")
             with ProgressLine("reading the executions of job") as progress:
                 return read_server(source, context.certificates, progress.update)
         if not Path(source).is_dir():

@@ -177,6 +177,14 @@ def test_takes_the_jobs_of_another_dkronpy_server_as_they_are(agent: Agent, dkro
         other.clean_up()
 
 
+def test_a_file_of_executions_is_not_silently_ignored(dkron: Dkron) -> None:
+    with serving() as old:
+        old.on("GET", "/v1/jobs", [])
+        process = dkron.start("import", "dkron", old.url, "--executions", "runs.json")
+        _, errors = process.communicate(timeout=60)
+    assert (process.returncode, "--executions is ignored" in errors) == (0, True)
+
+
 def test_a_source_that_requires_a_token(dkron: Dkron) -> None:
     with serving() as old:
         old.on("GET", "/v1/jobs", problem(401, "a token is needed"))
