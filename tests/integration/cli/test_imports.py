@@ -14,6 +14,10 @@ from urllib.parse import quote
 
 import pytest
 
+from dkronpy.client import Client
+from dkronpy.features.migration.importer.dump import dump_from_documents
+from dkronpy.features.migration.importer.plan import execute_import, plan_import
+from dkronpy.features.migration.sources.dkron.importer import convert_dump
 from tests.integration.cli.conftest import Dkron
 from tests.integration.features.migration.test_stores import fill_redis
 from tests.support.migration.dkron_data import (
@@ -183,6 +187,31 @@ def test_a_file_of_executions_is_not_silently_ignored(dkron: Dkron) -> None:
         process = dkron.start("import", "dkron", old.url, "--executions", "runs.json")
         _, errors = process.communicate(timeout=60)
     assert (process.returncode, "--executions is ignored" in errors) == (0, True)
+
+
+@pytest.mark.parametrize("ephemeral", [True, False])
+def test_an_import_outlasts_a_job_that_is_deleted_meanwhile(agent: Agent, ephemeral: bool) -> None:
+    common = {"schedule": "@manually", "executor": "shell", "executor_config": {"command": "true"}}
+    run = {"group": 1, "started_at": "2020-01-01T00:00:00Z", "finished_at": "2020-01-01T00:00:01Z", "node_name": "n"}
+    dump = dump_from_documents(
+        [{"name": name, "ephemeral": ephemeral, **common} for name in "abc"],
+        [{"job_name": name, **run} for name in "abc"],
+    )
+    with Client(f"http://{HOST}:{agent.port}") as client:
+
+        def remove(done: int, _total: int) -> None:
+            if done == 1:
+                (client.run_job if ephemeral else client.delete_job)("b")
+                until(lambda: "b" not in jobs(agent), 60, "it is deleted")
+
+        plans = plan_import(client, convert_dump(dump, now=0), {}, replace=False, now=0)
+        execute_import(client, plans, remove)
+    assert [(plan.execution_count, bool(plan.problem)) for plan in plans] == [
+        (1, False),
+        (0, not ephemeral),
+        (1, False),
+    ]
+    assert len(executions(agent, "c")) == 1
 
 
 def test_a_source_that_requires_a_token(dkron: Dkron) -> None:

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 from dkronpy.api.jobs.validation import validate_job
-from dkronpy.client import Client, Job, Refused
+from dkronpy.client import Client, Job, NotFound, Refused
 from dkronpy.core.model import job as model
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors
 from dkronpy.core.model.job_state import JobState
@@ -133,7 +133,13 @@ def execute_import(client: Client, job_plans: Sequence[ImportPlan], progress: Ca
     total = sum(len(plan.executions) for plan in job_plans)
     for plan in job_plans:
         for batch in batch_executions(plan.executions):
-            client.add_executions(plan.job.name, batch)
+            try:
+                client.add_executions(plan.job.name, batch)
+            except NotFound:  # The jobs are running by now, and an ephemeral one deletes itself after a success.
+                plan.executions = []
+                if not plan.job.document.get("ephemeral"):
+                    plan.problem = "it was deleted or renamed during the import, so its executions are missing"
+                break
             done += len(batch)
             progress(done, total)
 
