@@ -93,10 +93,15 @@ def _load_tls_context(environment: Mapping[str, str]) -> ssl.SSLContext:
     folder = Path(environment.get("DOCKER_CERT_PATH") or Path.home() / ".docker")
     try:
         context = default_context(folder / "ca.pem")
-        context.load_cert_chain(folder / "cert.pem", folder / "key.pem")
+        context.load_cert_chain(folder / "cert.pem", folder / "key.pem", password=_refuse_password)
     except OSError as error:
         raise ValueError(f"DOCKER_CERT_PATH: can't use ca.pem, cert.pem and key.pem in {folder}: {error}") from error
     return context
+
+
+def _refuse_password() -> str:
+    """Stand in for OpenSSL's prompt, which would make the agent wait for its terminal."""
+    raise OSError("the key is encrypted: write it without a password")
 
 
 # ---- The job's options, and their translation to the engine's API.

@@ -6,10 +6,12 @@ import re
 import socket
 
 import pytest
+from cryptography.hazmat.primitives import serialization
 
 from dkronpy.executors.docker import options
 from dkronpy.executors.docker.executor import Docker
 from dkronpy.executors.docker.options import find_address
+from tests.support.certificates import make_certificates
 
 
 @pytest.fixture(autouse=True)
@@ -77,3 +79,16 @@ def test_certificates_that_are_missing(tmp_path):
     env = {"DOCKER_HOST": "tcp://a:1", "DOCKER_TLS_VERIFY": "1", "DOCKER_CERT_PATH": str(tmp_path)}
     with pytest.raises(ValueError, match=f"DOCKER_CERT_PATH: .*ca.pem.*{tmp_path}"):
         find_address("", env)
+
+
+def test_an_encrypted_key_is_refused_without_a_prompt(tmp_path, capfd):
+    make_certificates(tmp_path)
+    (tmp_path / "client.pem").rename(tmp_path / "cert.pem")
+    key = serialization.load_pem_private_key((tmp_path / "client.key").read_bytes(), None)
+    encryption = serialization.BestAvailableEncryption(b"password")
+    encrypted = key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption)
+    (tmp_path / "key.pem").write_bytes(encrypted)
+    with pytest.raises(ValueError, match="DOCKER_CERT_PATH") as raised:
+        find_address("https://a:1", {"DOCKER_CERT_PATH": str(tmp_path)})
+    assert capfd.readouterr().err == ""
+    assert "without a password" in str(raised.value)
