@@ -153,8 +153,9 @@ class ConnectionPool:
     def __init__(self, max_descriptors: int) -> None:
         self.connector = _Connector()
         self._idle: dict[Hashable, list[HttpConnection]] = {}
-        self._server_timeouts: dict[Hashable, float] = {}
-        """After how many idle seconds the server last closed a connection."""
+        self._server_timeouts: dict[int, float] = {}
+        """After how many idle seconds the server last closed a connection, by the key's hash. The key itself would keep
+        its TLS context alive."""
         self._room = min(_MAX_IDLE_CONNECTIONS, max_descriptors)
         self._sweep_timer: asyncio.TimerHandle | None = None
 
@@ -211,11 +212,11 @@ class ConnectionPool:
             return connection.is_reusable
         if len(self._server_timeouts) == _MAX_REMEMBERED_HOSTS:
             self._server_timeouts.clear()
-        self._server_timeouts[key] = connection.idle_seconds
+        self._server_timeouts[hash(key)] = connection.idle_seconds
         return False
 
     def _may_end_now(self, key: Hashable, connection: HttpConnection) -> bool:
         """Return whether the connection is within a tenth of the server's timeout. A job that runs every minute would
         otherwise race a timeout of a minute each time, and a POST that loses the race can't always be sent again."""
-        timeout = self._server_timeouts.get(key)
+        timeout = self._server_timeouts.get(hash(key))
         return timeout is not None and abs(connection.idle_seconds - timeout) < timeout / 10

@@ -35,6 +35,7 @@ _MAX_SEARCHED_BYTES: Final = 4 << 20  # The job's option `expectBody` only sees 
 _MAX_URL_CHARS: Final = 120
 _MAX_REQUESTS: Final = 10
 _MAX_TEMPLATES: Final = 2000
+_MAX_TLS_CONTEXTS: Final = 64  # With the system's authorities, each takes 1 MB.
 _REDIRECT_CODES: Final = frozenset({301, 302, 303, 307, 308})
 _TLS_FILE_THREADS: Final = DaemonThreadPool("the files for TLS", 100)
 
@@ -45,6 +46,8 @@ class HttpSender:
     def __init__(self, max_descriptors: int) -> None:
         self._pool = ConnectionPool(max_descriptors)
         self._get_template = lru_cache(_MAX_TEMPLATES)(RequestTemplate)
+        self._tls_contexts: set[ssl.SSLContext] = set()
+        """The jobs' own contexts, which the cached templates keep alive."""
         self._deadlines = Deadlines()
         self._searcher = PatternSearcher()
 
@@ -96,6 +99,11 @@ class HttpSender:
         """Return the status, and as much of the body as `expectBody` needs."""
         _, server, target = config.address
         tls = await _get_tls_context(config)
+        if tls is not None and tls not in self._tls_contexts:
+            if len(self._tls_contexts) == _MAX_TLS_CONTEXTS:
+                self._tls_contexts.clear()
+                self._get_template.cache_clear()
+            self._tls_contexts.add(tls)
         parts = RequestParts(config.method, server, config.headers, tls, config.bypass_proxy)
         body = config.body.encode()
         signing_keys = config.signing_keys
@@ -200,7 +208,7 @@ def _current_tls_context(verify: bool, pem: str, paths: tuple[str, str, str]) ->
     return _cached_tls_context(verify, pem, paths, versions)
 
 
-@lru_cache(maxsize=64)
+@lru_cache(_MAX_TLS_CONTEXTS)
 def _cached_tls_context(verify: bool, pem: str, paths: tuple[str, str, str], _versions: object) -> ssl.SSLContext:
     """Return the same context for the same files, because connections are pooled by context."""
     certificate, key, authorities = paths

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import gc
 import json
 import resource
 import ssl
 import threading
+import weakref
 from collections.abc import AsyncIterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -20,11 +22,12 @@ from standardwebhooks import Webhook, WebhookVerificationError
 from dkronpy.core.model.nodes.messages import OutputGrew
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import parse_http
-from dkronpy.runner.http import HttpJobClient, connections, host_queue
+from dkronpy.runner.http import HttpJobClient, connections, host_queue, sender
 from dkronpy.runner.http.request import RequestParts, follow_redirect
+from dkronpy.util.tls.outgoing import client_context
 from tests.integration.runner.conftest import Agent
 from tests.integration.runner.test_http_failures import DISPATCH, get
-from tests.support.certificates import equip, make_certificates
+from tests.support.certificates import Authority, equip, make_certificates
 from tests.support.outside.raw_server import OK, raw_server
 from tests.support.outside.threaded_server import Call, threaded_server
 from tests.support.waiting import eventually
@@ -195,6 +198,25 @@ async def test_no_request_races_a_timeout_that_the_server_has_shown(client: Http
         assert [await count_connections_after(seconds) for seconds in (0, 59)] == [1, 1]
         server.hang_up()
         assert [await count_connections_after(seconds) for seconds in (60, 30, 59, 30)] == [2, 2, 3, 3]
+
+
+async def test_tls_contexts_do_not_pile_up(client: HttpJobClient, monkeypatch: pytest.MonkeyPatch):
+    contexts = weakref.WeakSet[ssl.SSLContext]()
+
+    def track(*arguments) -> ssl.SSLContext:
+        contexts.add(context := client_context(*arguments))
+        return context
+
+    monkeypatch.setattr(sender, "client_context", track)
+    monkeypatch.setattr(connections, "_SWEEP_INTERVAL_SECONDS", 0)
+    with threaded_server(lambda seen: (200, {"Connection": seen.target[1:]})) as server:
+        for _ in range(200):
+            authority = Authority().pem.decode()
+            assert await call(client, f"{server.url}/keep-alive", tlsRootCAs=authority) == ""
+            server.hang_up()
+            assert await call(client, f"{server.url}/close", tlsRootCAs=authority) == ""
+    gc.collect()
+    assert len(contexts) < 100
 
 
 async def test_a_tunnel_through_a_proxy_is_kept(client: HttpJobClient, monkeypatch, tmp_path: Path):
