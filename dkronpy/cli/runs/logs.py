@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 _T = TypeVar("_T")
 ACTIVE_STATES: Final = ("queued", "dispatched", "running")
 """The states of executions that have not ended."""
+ENDED_STATES: Final = ("success", "failed", "timed_out", "killed", "lost")
+"""States of executions that have run and ended."""
 _OUTPUT_POLL_SECONDS: Final = 0.5
 _MAX_POLL_SECONDS: Final = 2.0
 _PREFIX_COLOURS: Final = ("cyan", "green", "yellow", "blue", "magenta", "bright_red", "bright_green", "bright_blue")
@@ -76,8 +78,9 @@ def fetch_executions(
 
 def fetch_newest_execution(client: Client, job: str) -> Execution | None:
     """Return the newest execution of a job that has started; None if there is none."""
-    executions = fetch_executions(client, job, {"output_size_limit": "0"}, limit=100)
-    # Attempt 0 is a record of a run that never started, such as a skipped one.
+    query = {"status": ",".join((*ACTIVE_STATES, *ENDED_STATES)), "output_size_limit": "0"}
+    executions = fetch_executions(client, job, query, limit=0)
+    # Attempt 0 is a record of a run that has not started. A queue of them can fill several pages.
     return next((execution for execution in executions if execution["attempt"]), None)
 
 

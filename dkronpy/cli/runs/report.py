@@ -102,7 +102,7 @@ def _fetch_runs(client: Client, job: str, query: dict[str, str], limit: int) -> 
 def _write_run_page(client: Client, site: ReportSite, run: Execution, arguments: Namespace) -> bool:
     """Write the page of a run that has ended, unless it exists. Returns whether it was written."""
     from dkronpy.cli.runs import report_html
-    from dkronpy.cli.runs.stats import ENDED_STATES
+    from dkronpy.cli.runs.logs import ENDED_STATES
 
     path: Path = arguments.directory / run["job_name"] / f"{report_html.file_name(run['id'])}{site.suffix}"
     if run["state"] not in ENDED_STATES or (path.exists() and not arguments.regenerate):

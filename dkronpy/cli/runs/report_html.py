@@ -12,7 +12,8 @@ from dkronpy.cli.base.output import format_cell
 from dkronpy.cli.base.terminal import format_seconds, format_time
 from dkronpy.cli.jobs.details import describe_idle_state, describe_script
 from dkronpy.cli.runs.executions import describe_cause, format_past_time, name_trigger
-from dkronpy.cli.runs.stats import ENDED_STATES, compute_stats, measure_seconds
+from dkronpy.cli.runs.logs import ENDED_STATES
+from dkronpy.cli.runs.stats import compute_stats, measure_seconds
 from dkronpy.client import Day, Execution, Job
 from dkronpy.core.values.units import format_approximate_duration
 

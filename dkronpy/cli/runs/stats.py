@@ -13,15 +13,13 @@ from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing
 from dkronpy.cli.base.parser import CommandParser, add_count, add_time
 from dkronpy.cli.base.terminal import format_seconds
-from dkronpy.cli.runs.logs import fetch_executions
+from dkronpy.cli.runs.logs import ENDED_STATES, fetch_executions
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
 
 _BAR_CHARACTERS: Final = "▁▂▃▄▅▆▇█"
 _MAX_SPARKLINE_RUNS: Final = 24
-ENDED_STATES: Final = ("success", "failed", "timed_out", "killed", "lost")
-"""States of executions that have run and ended."""
 
 
 class JobStats(NamedTuple):

@@ -145,6 +145,17 @@ def test_logs_are_those_of_the_newest_run(dkron: Dkron, server: FakeServer) -> N
     assert dkron("job", "logs", "a", "--run", "5-2-n1").out == "two\n"
 
 
+def test_logs_are_found_behind_a_long_queue(dkron: Dkron, server: FakeServer) -> None:
+    run = [make_execution("a", 5)]
+    run_server(server, run)
+    queue = [make_execution("a", group, attempt=0, node_name="", state="queued") for group in range(200, 100, -1)]
+    first_page = Answer(queue, headers={"X-Next-Cursor": "next"})
+    server.on("GET", RUNS, lambda request: run if "cursor" in request.query else first_page)
+    writes(server, "5-1-n1", "one\n")
+    assert dkron("job", "logs", "a").out == "one\n"
+    assert {"skipped", "missed"}.isdisjoint(server.requests[0].query["status"].split(","))
+
+
 def test_logs_wait_for_the_first_run_only_if_they_follow(dkron: Dkron, server: FakeServer) -> None:
     server.on("GET", RUNS, [])
     result = dkron("job", "logs", "a")
