@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Final
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import MAX_CALLS_PER_HOST, HttpConfig
-from dkronpy.core.options.webhooks import JOB_CREATED_VARIABLE, build_webhook_id
 from dkronpy.runner.http.host_queue import HostQueue
 from dkronpy.runner.http.outcome import HttpOutcome
 from dkronpy.runner.spool import format_note
@@ -53,7 +52,6 @@ class HttpJobClient:
             sender = self._sender or await self._load_sender()
         except (ImportError, OSError) as error:
             return HttpOutcome(ExecutionState.FAILED, f"the runner can't import aiohttp ({error}): restart the agent")
-        webhook_id = build_webhook_id(dispatch.job, dispatch.env.get(JOB_CREATED_VARIABLE, ""), dispatch.group)
         key = (config.address.host, config.max_calls > 0)
         queue = self._queues[key]
         limit = min(config.max_calls or MAX_CALLS_PER_HOST, self._max_descriptors)
@@ -62,7 +60,7 @@ class HttpJobClient:
             try:
                 await self._wait_for_descriptor(write)
                 try:
-                    return await sender.call(config, webhook_id, write, piece_bytes)
+                    return await sender.call(dispatch, config, write, piece_bytes)
                 finally:
                     self._free_calls.release()
             finally:

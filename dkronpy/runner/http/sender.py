@@ -15,8 +15,10 @@ import aiohttp
 from aiohttp.client import IDEMPOTENT_METHODS
 from aiohttp.http import HttpProcessingError
 
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.options.webhooks import JOB_CREATED_VARIABLE, build_webhook_id
 from dkronpy.core.values.go_pattern import Pattern
 from dkronpy.core.values.units import format_duration
 from dkronpy.runner.http.connections import ConnectionPool, HttpConnection
@@ -24,6 +26,7 @@ from dkronpy.runner.http.deadlines import Deadlines
 from dkronpy.runner.http.outcome import HttpOutcome
 from dkronpy.runner.http.progress import HttpResponse, RequestProgress, describe_connect_error
 from dkronpy.runner.http.request import RequestParts, RequestTemplate, drops_body, follow_redirect
+from dkronpy.runner.secret_values import SecretMask
 from dkronpy.runner.system.pattern_search import MAX_SEARCH_SECONDS, PatternSearcher
 from dkronpy.util.files.text import file_version
 from dkronpy.util.threads import DaemonThreadPool
@@ -52,7 +55,7 @@ class HttpSender:
         self._searcher = PatternSearcher()
 
     async def call(
-        self, config: HttpConfig, webhook_id: str, write: Callable[[bytes], None], piece_bytes: int
+        self, dispatch: Dispatch, config: HttpConfig, write: Callable[[bytes], None], piece_bytes: int
     ) -> HttpOutcome:
         """Make the call, and pass the body of the response to `write`, in pieces of at most `piece_bytes`."""
         progress = RequestProgress()
@@ -67,7 +70,7 @@ class HttpSender:
         timeout = config.timeout / 1e9 or math.inf
         self._deadlines.add(timeout, time_out)
         try:
-            status, body = await self._exchange(config, webhook_id, progress, write, piece_bytes)
+            status, body = await self._exchange(dispatch, config, progress, write, piece_bytes)
         except (asyncio.CancelledError, aiohttp.ClientError, HttpProcessingError, OSError, ValueError) as error:
             if stall and not task.uncancel():  # A further cancellation is a kill, which takes precedence.
                 phase, connect_error = stall
@@ -90,8 +93,8 @@ class HttpSender:
 
     async def _exchange(
         self,
+        dispatch: Dispatch,
         config: HttpConfig,
-        webhook_id: str,
         progress: RequestProgress,
         write: Callable[[bytes], None],
         piece_bytes: int,
@@ -106,6 +109,7 @@ class HttpSender:
             self._tls_contexts.add(tls)
         parts = RequestParts(config.method, server, config.headers, tls, config.bypass_proxy)
         body = config.body.encode()
+        webhook_id = build_webhook_id(dispatch.job, dispatch.env.get(JOB_CREATED_VARIABLE, ""), dispatch.group)
         signing_keys = config.signing_keys
         for _ in range(_MAX_REQUESTS):
             template = self._get_template(parts)
@@ -118,6 +122,8 @@ class HttpSender:
                 headers = response.headers
                 location = response.status in _REDIRECT_CODES and (headers.get("Location") or headers.get("URI"))
                 if not location:
+                    if config.debug:
+                        _log_response(dispatch, config, response)
                     return response.status, await _read_body(config, response, write, piece_bytes)
             except BaseException:
                 connection.force_close()
@@ -168,13 +174,16 @@ def _check_status(config: HttpConfig, progress: RequestProgress, status: int) ->
     return f"{progress.name_responder('the server')} answered {status}, expected {expected}"
 
 
+def _log_response(dispatch: Dispatch, config: HttpConfig, response: HttpResponse) -> None:
+    mask = SecretMask(dispatch.secrets.values())  # A header may repeat parts of the request.
+    headers = {name: mask.mask_text(value) for name, value in response.headers.items()}
+    log.info("%s %s answered %d: %s", config.method, config.display_url or config.url, response.status, headers)
+
+
 async def _read_body(
     config: HttpConfig, response: HttpResponse, write: Callable[[bytes], None], piece_bytes: int
 ) -> bytearray:
     """Pass the body to `write`, and return as much of it as `expectBody` needs."""
-    if config.debug:
-        url = config.display_url or config.url
-        log.info("%s %s answered %d: %s", config.method, url, response.status, dict(response.headers))
     body = bytearray()
     while not response.body.at_eof() and (chunk := await response.body.read(piece_bytes)):
         write(chunk)

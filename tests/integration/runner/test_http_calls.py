@@ -108,6 +108,16 @@ async def test_stored_secrets_sign_the_body_as_it_is_sent(agent: Agent):
     assert "hunter2" not in error
 
 
+async def test_debug_logs_no_secret_that_the_receiver_sends_back(agent: Agent):
+    with threaded_server(lambda seen: (200, {"Content-Location": seen.target})) as server:
+        order = agent.order(executor="http", method="GET", url=server.url + "/a?key={{secret: a}}", debug="true")
+        await agent.runner.start([replace(order, secrets={"a": "hunter/2"})])
+        assert (await agent.end(order.key)).error == ""
+    logged = (agent.spool / "runner.log").read_text()
+    assert "'Content-Location': '/a?key=***'" in logged
+    assert "hunter" not in logged
+
+
 @pytest.mark.parametrize(("status", "method", "body"), [(307, "POST", b"x"), (302, "GET", b"")])
 async def test_a_redirect_keeps_the_key_but_takes_no_credentials_elsewhere(client, status: int, method: str, body):
     places = {}
