@@ -89,7 +89,7 @@ def show_stats(context: CommandContext, arguments: Namespace) -> None:
     query |= {key: getattr(arguments, key) for key in ("since", "until") if getattr(arguments, key)}
     executions = [
         execution
-        for job in arguments.jobs or [""]
+        for job in dict.fromkeys(arguments.jobs or [""])
         for execution in fetch_executions(context.client, job, query, limit=arguments.limit, page=1000)
     ]
     rows = sorted((job.to_row() for job in compute_stats(executions)), key=lambda job: job["job_name"])

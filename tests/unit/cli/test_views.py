@@ -70,6 +70,12 @@ def test_stats_of_some_jobs_and_without_runs(dkron: Dkron, server: FakeServer) -
     assert dkron("execution", "stats", "nobody").code == 3
 
 
+def test_stats_count_a_job_once_even_if_it_is_named_twice(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/jobs/backup/executions", runs())
+    (row,) = json.loads(dkron("execution", "stats", "backup", "backup", "--format", "json").out)
+    assert row["runs"] == 4
+
+
 def test_quantiles_and_sparklines() -> None:
     assert [quantile([1, 2, 3, 4], part) for part in (0, 0.25, 0.5, 0.51, 1)] == [1, 1, 2, 3, 4]
     assert quantile([], 0.5) is None
