@@ -12,7 +12,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import Job
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.alarms import evaluate_alarms, find_alarm_reports
@@ -73,7 +72,7 @@ def _evaluate_job(alerts: AlertState, step: Step, batch: NotificationBatch, name
     scheduler = alerts.scheduler
     pending = alerts.pending
     job = scheduler.known_job(name)
-    evaluation = JobEvaluation(alerts, batch, job or Job(name))
+    evaluation = JobEvaluation(alerts, batch, name)
     evaluation.run()
     if evaluation.state != scheduler.state(name):
         step.set_state(scheduler.states, name, evaluation.state)

@@ -34,16 +34,19 @@ _FLAPPING_REMINDER_INTERVAL_NS: Final = 7 * DAY
 class JobEvaluation:
     """One evaluation of one job. `run` adds the messages to the batch, and sets `state` to the job's new state."""
 
-    def __init__(self, alerts: AlertState, batch: NotificationBatch, job: Job) -> None:
+    def __init__(self, alerts: AlertState, batch: NotificationBatch, name: str) -> None:
+        known = alerts.scheduler.known_job(name)
+        finished = alerts.finished_jobs.pop(name, None)
+        job, self._last_outage = finished if finished and known is None else (known, None)
         self._scheduler = alerts.scheduler
         self._pending = alerts.pending
         self._outbox = alerts.outbox
         self._now = alerts.scheduler.now
         self._batch = batch
-        self._job = job
-        self._team = alerts.team_of(job.name)
-        self._urgent = alerts.scheduler.is_urgent(job)
-        self.state = with_blocked_outage(alerts, job, batch.id)
+        self._job = job or Job(name)
+        self._team = alerts.team_of(name, job)
+        self._urgent = alerts.scheduler.is_urgent(self._job)
+        self.state = alerts.scheduler.state(name) if known is None else with_blocked_outage(alerts, known, batch.id)
         self.next_evaluation: TimeNs | None = None
         self.watched = False
         """Whether the job's next failure needs another evaluation, for its own sake or for its dependents."""
@@ -127,13 +130,7 @@ class JobEvaluation:
         if is_notifiable and flapping is not None and not self._urgent and is_flap(flapping, outage, self._now):
             self._notify_flapping(outage, flapping)
         elif outage.ended:
-            informed = [receiver for receiver, entry in self._log.items() if entry.about == outage.due]
-            if not outage.relapse or outage.by_hand or self._has_reached(outage.ended + MESSAGE_SPACING_NS):
-                self._notify_recovery(outage, flapping)
-            # The outage began and ended between two batches.
-            is_new = self._pending.last_batch_id < outage.due <= self._batch.id
-            if is_notifiable and is_new and self._is_subscribed(outage):
-                self._notify_once(self._make_subject(replace(outage, recovery_due=0)), informed)
+            self._notify_ended(outage, flapping)
         elif is_notifiable:
             self._notify_broken(outage)
         else:
@@ -178,6 +175,15 @@ class JobEvaluation:
             elif entry.owed or self._needs_flapping_reminder(entry):
                 self._notify_and_log(receiver, subject, entry.owed or NotificationReason.REMINDER)
 
+    def _notify_ended(self, outage: Outage, flapping: Flapping | None) -> None:
+        informed = [receiver for receiver, entry in self._log.items() if entry.about == outage.due]
+        if not outage.relapse or outage.by_hand or self._has_reached(outage.ended + MESSAGE_SPACING_NS):
+            self._notify_recovery(outage, flapping)
+        # The outage began and ended between two batches.
+        is_new = self._pending.last_batch_id < outage.due <= self._batch.id
+        if is_new and meets_threshold(self._job, outage, self._now) and self._is_subscribed(outage):
+            self._notify_once(self._make_subject(replace(outage, recovery_due=0)), informed)
+
     def _notify_recovery(self, outage: Outage, flapping: Flapping | None) -> None:
         """Send the recovery to the receivers that know of the outage."""
         ended_flapping = flapping if flapping is not None and flapping.ended else None
@@ -198,6 +204,9 @@ class JobEvaluation:
     def _close_incidents(self) -> None:
         """Close the incidents of a job that was disabled or deleted."""
         now = self._now
+        if (last := self._last_outage) is not None:  # An ephemeral job has succeeded, and gets no later evaluation.
+            self._notify_ended(replace(last, due=min(last.due, self._batch.id), relapse=False), None)
+            self.watched = False
         for receiver, entry in self._log.items():
             if self._outbox.channel(receiver[0]).keeps_incidents:
                 outage = Outage(OutageKind.FAILED, min(entry.since, now), now, ended=now, recovery_due=now)

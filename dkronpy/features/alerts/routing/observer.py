@@ -34,6 +34,11 @@ class AlertObserver(PlanObserver):
         if not scheduler.hold.active and (job is None or job.disabled or job.shadow):
             state = replace(state, outage=None, flapping=None, overlaps=0)
         was_notified = state.told is not None and state.told.after.heard
+        if job is None and state.kept and not scheduler.hold.active and (finished := scheduler.jobs.get(name)):
+            outage = scheduler.state(name).outage  # `state` has already lost it
+            if outage is not None and outage.ended and (was_notified or pending.is_pending(outage)):
+                self.alerts.finished_jobs[name] = finished, outage
+                pending.add((name,), scheduler.now)
         if state.is_broken_or_flapping or was_notified or name in pending.awaiting_success:
             pending.add((name,), scheduler.now)
         if job is not None and job.parents:  # a broken ancestor may block the job, or inherit its urgency

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from dkronpy.core.model.auth.roles import Role
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.outage import Outage
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.teams import Teams
 from dkronpy.core.values.units import DurationNs, TimeNs
@@ -35,6 +37,8 @@ class AlertState:
         notified = scheduler.cursor.notified or max((one.made for one in outbox.notifications.values()), default=0)
         self.pending = PendingAlerts(alarms, silences, notified=notified, after=after)
         self.next_overdue_check: TimeNs = 0
+        self.finished_jobs: dict[str, tuple[Job, Outage]] = {}
+        """The ephemeral jobs that have deleted themselves before the end of their outage was reported."""
         self._roles = dict(roles)
         self._teams = Teams(self._roles.values())
         outbox.give_up_deleted(scheduler.now)
@@ -53,5 +57,5 @@ class AlertState:
             self._roles[name] = role
         self._teams = Teams(self._roles.values())
 
-    def team_of(self, name: str) -> str:
-        return self._teams.team_of(name, self.scheduler.known_job(name))
+    def team_of(self, name: str, job: Job | None) -> str:
+        return self._teams.team_of(name, job)

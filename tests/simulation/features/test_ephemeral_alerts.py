@@ -1,0 +1,106 @@
+"""An ephemeral job deletes itself right after its success, which is before the message about that success is due."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from dkronpy.core.model.auth.roles import Role, RoleLevel
+from dkronpy.core.model.job import Catchup, Job
+from dkronpy.core.model.outage import NotifyEvent, NotifySettings, OutageKind
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import HOUR, MINUTE, SECOND
+from tests.simulation.features.test_on_call import PAGER, OnCall
+
+TO_SHOP = NotifySettings(to=("shop", "pager"))
+
+
+class Deleting(OnCall):
+    """A cluster that deletes its finished ephemeral jobs, and keeps their results for `retention`."""
+
+    def __init__(self, retention: int = 10 * MINUTE) -> None:
+        super().__init__()
+        self.channel("shop")
+        self.channel("pager", apprise=PAGER)
+        self.retention = retention
+        self.take_lead()
+
+    def take_lead(self) -> None:
+        super().take_lead()
+        self.scheduler.ephemeral_retention = self.retention
+
+    def _carry_out(self, step: Step) -> None:
+        super()._carry_out(step)
+        for name in step.finished_ephemeral_jobs:
+            self.delete(name)
+
+    def add_call(self, notify: NotifySettings = TO_SHOP, **fields: Any) -> None:
+        schedule = f"@at {format_rfc3339(self.now + 10 * SECOND)}"
+        self.put(Job("call", schedule=schedule, ephemeral=True, notify=notify, **fields))
+
+    def fail_then_succeed(self, broken_for: int) -> None:
+        self.failing["call"] = ""
+        self.run(broken_for)
+        self.failing.clear()
+        self.trigger("call")
+        self.finish()
+
+    def finish(self) -> None:
+        self.run(15 * MINUTE)
+        pending = self.alerts.pending
+        assert {*self.store.states, *pending.open_jobs, *pending.watched_jobs, *self.alerts.finished_jobs} == set()
+        assert self.news("ops") == []
+
+
+@pytest.fixture(params=[10 * MINUTE, 0], ids=["kept", "purged"])
+def world(request) -> Deleting:
+    return Deleting(request.param)
+
+
+def test_those_who_know_of_the_failure_hear_of_the_recovery(world: Deleting) -> None:
+    world.role(Role("shop", RoleLevel.VIEWER, owners=("anna",)))
+    world.add_call(owner="anna")
+    world.fail_then_succeed(5 * MINUTE)
+    assert world.news("shop") == world.news("pager") == ["call fails", "call works"]
+    assert {message.team for _, message in world.received} == {"shop"}
+
+
+def test_a_job_that_wants_no_recovery_only_closes_its_incident(world: Deleting) -> None:
+    world.add_call(NotifySettings(to=TO_SHOP.to, on=(NotifyEvent.FAILURE,)))
+    world.fail_then_succeed(5 * MINUTE)
+    assert (world.news("shop"), world.news("pager")) == (["call fails"], ["call fails", "call works"])
+
+
+@pytest.mark.parametrize("has_earlier_batch", [False, True])
+def test_a_failure_that_is_over_before_its_message_is_reported(world: Deleting, has_earlier_batch: bool) -> None:
+    if has_earlier_batch:
+        world.alerts.pending.start_batch_by(world.now + 50 * SECOND)
+    world.add_call()
+    world.fail_then_succeed(20 * SECOND)
+    assert (world.news("shop"), world.news("pager")) == (["call failed and works"], [])
+
+
+def test_a_late_start_is_reported(world: Deleting) -> None:
+    world.add_call(catchup=Catchup(HOUR))
+    world.run(SECOND, SECOND)
+    world.crash()
+    world.now += 5 * MINUTE
+    world.finish()
+    assert world.said("shop") == [[("call", OutageKind.LATE, True)]]
+
+
+def test_a_silence_still_applies(world: Deleting) -> None:
+    world.add_call()
+    world.failing["call"] = ""
+    world.run(5 * MINUTE)
+    world.silence(jobs=("*",))
+    world.fail_then_succeed(MINUTE)
+    assert (world.news("shop"), world.news("pager")) == (["call fails"], ["call fails", "call works"])
+
+
+def test_a_job_that_just_works_causes_no_message(world: Deleting) -> None:
+    world.add_call()
+    world.finish()
+    assert not world.received
