@@ -206,3 +206,20 @@ def test_a_flood_hides_no_outage_that_ends_soon_after_its_message_is_due(held_by
     world.fail_rate = 0.0
     world.run(2 * MINUTE)
     assert "job" in count_reports(world)
+
+
+def test_many_overdue_runs_do_not_delay_the_message_about_an_urgent_one() -> None:
+    world = Watched()
+    world.duration = 1000 * MINUTE
+    for name in (*(f"stuck-{number}" for number in range(4 * world.max_parts)), "urgent"):
+        notify = NotifySettings(level=Urgency.URGENT if name == "urgent" else Urgency.NORMAL)
+        world.put(Job(name, schedule="@manually", expected=SECOND, notify=notify))
+    world.run(TICK, TICK)
+    for name in world.store.jobs:
+        world.trigger(name)
+    world.run(2 * TICK, TICK)
+    running = [name for name, *_ in world.nodes["n1"].running]
+    assert "urgent" in running
+    assert all(world.store.states[name].outage for name in running)
+    world.run(MINUTE, TICK)
+    assert count_reports(world)["urgent"] == 1

@@ -101,7 +101,8 @@ class AlertObserver(PlanObserver):
     def wake_at(self, now: TimeNs) -> TimeNs | None:
         pending = self.alerts.pending
         outbox = self.alerts.outbox
-        return now if outbox.deliveries or outbox.unwritten or pending.is_busy else pending.next_batch_time
+        has_work = outbox.deliveries or outbox.unwritten or pending.is_busy or self.alerts.unchecked_jobs
+        return now if has_work else pending.next_batch_time
 
 
 def _ends_outage(scheduler: SchedulerState, state: JobState, rerun: Run, *, newest: bool) -> bool:

@@ -32,13 +32,21 @@ _QUEUED_REASONS: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
 
 
 def record_overdue_runs(alerts: AlertState, step: Step, now: TimeNs) -> None:
-    """Record outages for overdue runs until the step (the next commit) is full. The next check finds the rest."""
+    """Record outages for overdue runs until the step (the next commit) is full. The next step continues."""
+    if not alerts.unchecked_jobs:
+        if now < alerts.next_overdue_check:
+            return
+        alerts.unchecked_jobs.extend(alerts.scheduler.runs.in_flight | alerts.scheduler.queue.by_job)
+    alerts.next_overdue_check = now + CHECK_INTERVAL_NS  # The pause after a long check leaves room for notifications.
+    while alerts.unchecked_jobs and step.has_room(1):
+        _check_job(alerts, step, alerts.unchecked_jobs.popleft(), now)
+
+
+def _check_job(alerts: AlertState, step: Step, name: str, now: TimeNs) -> None:
+    """Record the job's overdue runs. This changes at most one record: the job's state."""
     scheduler = alerts.scheduler
-    if now < alerts.next_overdue_check:
-        return
-    alerts.next_overdue_check = now + CHECK_INTERVAL_NS
     paused = scheduler.is_paused
-    for run in _unfinished_runs(scheduler):
+    for run in _unfinished_runs(scheduler, name):
         for execution in run.executions.values():
             job = None if execution.state.is_final else scheduler.job_of(execution)
             if (
@@ -56,8 +64,6 @@ def record_overdue_runs(alerts: AlertState, step: Step, now: TimeNs) -> None:
             if _is_recorded(scheduler, job.name, kind, node, by_hand=run.is_user_triggered):
                 _block_dependents_again(alerts, step, job, execution)
                 continue
-            if not step.has_room(1):
-                return
             if execution.reason == Reason.NO_TARGET:
                 node = outages.find_absent_node(scheduler, state, job)
             where = [execution.node] if execution.node else []
@@ -83,23 +89,22 @@ def _block_dependents_again(alerts: AlertState, step: Step, job: Job, execution:
     in between then count as blocked again."""
     scheduler = alerts.scheduler
     state = scheduler.state(job.name)
-    if job.name not in scheduler.dependents or state.outage is None or not step.has_room(1):
+    if job.name not in scheduler.dependents or state.outage is None:
         return
     if _find_problem(alerts, job, execution, state.outage.noticed) is None:
         step.set_state(scheduler.states, job.name, replace(state, outage=replace(state.outage, noticed=scheduler.now)))
         alerts.pending.add((job.name,), scheduler.now)
 
 
-def _unfinished_runs(scheduler: SchedulerState) -> Iterator[Run]:
-    """Yield the unfinished runs. Thousands may be queued, so skip a job's queued runs once its outage covers their
-    delay, unless the job has dependents."""
-    for name, groups in scheduler.runs.in_flight.items():
-        yield from (scheduler.runs[name, group] for group in groups)
-    for name, groups in scheduler.queue.by_job.items():
-        for group in groups:
-            if name not in scheduler.dependents and _is_recorded(scheduler, name, OutageKind.LATE):
-                break
-            yield scheduler.runs[name, group]
+def _unfinished_runs(scheduler: SchedulerState, name: str) -> Iterator[Run]:
+    """Yield a job's unfinished runs. Thousands may be queued, so skip the queued runs once the job's outage covers
+    their delay, unless the job has dependents."""
+    for group in scheduler.runs.in_flight.get(name, ()):
+        yield scheduler.runs[name, group]
+    for group in scheduler.queue.by_job.get(name, ()):
+        if name not in scheduler.dependents and _is_recorded(scheduler, name, OutageKind.LATE):
+            break
+        yield scheduler.runs[name, group]
 
 
 def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeNs) -> tuple[OutageKind, str] | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Mapping
 
 from dkronpy.core.model.auth.roles import Role
@@ -37,6 +38,8 @@ class AlertState:
         notified = scheduler.cursor.notified or max((one.made for one in outbox.notifications.values()), default=0)
         self.pending = PendingAlerts(alarms, silences, notified=notified, after=after)
         self.next_overdue_check: TimeNs = 0
+        self.unchecked_jobs = deque[str]()
+        """The jobs that the current check for overdue runs has yet to look at."""
         self.finished_jobs: dict[str, tuple[Job, Outage]] = {}
         """The ephemeral jobs that have deleted themselves before the end of their outage was reported."""
         self._roles = dict(roles)
