@@ -104,3 +104,17 @@ def test_a_job_that_just_works_causes_no_message(world: Deleting) -> None:
     world.add_call()
     world.finish()
     assert not world.received
+
+
+@pytest.mark.parametrize("is_last_fire", [True, False])
+def test_those_who_wait_for_a_late_run_hear_if_it_was_the_last_and_never_starts(is_last_fire: bool) -> None:
+    world = Deleting()
+    waits = {"wait_for_target": 10 * MINUTE, "tags": {"node": "absent"}, "notify": TO_SHOP}
+    if is_last_fire:
+        world.add_call(**waits)
+    else:
+        world.put(Job("call", schedule="10 0 * * * *", **waits))
+    world.run(30 * MINUTE)
+    assert [execution.counts_as_missed for execution in world.history.values()] == [True]
+    missed = [[("call", OutageKind.MISSED, False)]] if is_last_fire else []
+    assert world.said("shop") == [[("call", OutageKind.LATE, False)], *missed]

@@ -57,11 +57,13 @@ class RunProblem(NamedTuple):
     cause: str = ""
     by_hand: bool = False
     runs: int = 1
+    is_news: bool = False
+    """Whether users must be notified even if they know of an outage that is as severe."""
 
 
 def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunProblem) -> JobState:
     """Begin or continue the job's outage."""
-    kind, group, since, detail, node, where, cause, by_hand, count = problem
+    kind, group, since, detail, node, where, cause, by_hand, count, is_news = problem
     scheduler = alerts.scheduler
     if is_shadow_job(scheduler, job):
         return state
@@ -79,7 +81,7 @@ def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunPr
         state = replace(state, told=state.told or StagedNotificationLog())
     else:
         count = 0 if group == old.last else count
-        outage = _merge_outage(old, replace(new, count=count))
+        outage = _merge_outage(old, replace(new, count=count), is_news=is_news)
         if _meets_threshold(scheduler, job, outage) and not _meets_threshold(scheduler, job, old):
             outage = replace(outage, due=new.due)  # notify even if the job recovers before the next batch
     if outage.due == new.due or (old is not None and old.ended) or job in pending.watched_jobs:
@@ -92,12 +94,12 @@ def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunPr
     return replace(state, outage=outage)
 
 
-def _merge_outage(old: Outage, new: Outage) -> Outage:
+def _merge_outage(old: Outage, new: Outage, *, is_news: bool) -> Outage:
     """Merge a new problem into an open outage. The result gets the new `due` if users must be notified again."""
     count = old.count + new.count
     by_hand = old.by_hand and new.by_hand
     overdue = old.overdue or new.overdue
-    if _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
+    if is_news or _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
         first_run = old.group or new.group
         return replace(new, since=old.since, group=first_run, count=count, by_hand=by_hand, overdue=overdue)
     continued = replace(old, count=count, overdue=overdue, ended=0, recovery_due=0, mended_for=0)
@@ -247,6 +249,10 @@ def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Exe
     since = result.group if result.trigger is Trigger.BACKFILL else result.fire
     by_hand = result.trigger in USER_TRIGGERS
     problem = RunProblem(OutageKind.MISSED, result.group, since, detail, node, by_hand=by_hand, runs=result.count)
+    # Users who heard that the run is late expect it to start, and no later fire will show them that it did not.
+    was_late = state.outage is not None and state.outage.problem is OutageKind.LATE
+    if was_late and _is_last_fire(alerts.scheduler, job, result):
+        problem = problem._replace(is_news=True)
     return record_problem(alerts, state, job.name, problem)
 
 
