@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.state.outbox import DeliveryResult
-from dkronpy.features.alerts.state.send_order import due_in_send_order, severity_of
+from dkronpy.features.alerts.state.send_order import ReceiverTopic, due_in_send_order, severity_of, topics_of
 from dkronpy.util.tasks import start_critical_task, wait_for_event
 from dkronpy.util.time_slices import cooperatively
 
@@ -73,6 +73,8 @@ class SendQueue:
         """A heap. A queue whose notifications have changed may be in it several times."""
         self._turn_counts = Counter[tuple[str, str]]()
         self._busy_queues: set[_QueueKey] = set()
+        self._busy_topics: set[ReceiverTopic] = set()
+        """What is being sent. A job that changes its team has messages in two queues, which must not overlap."""
         self._slot_holders: set[_QueueKey] = set()
         self._wake = asyncio.Event()
         self.update(notifications)
@@ -142,8 +144,10 @@ class SendQueue:
             yield key
 
     def _start_delivery(self, group: asyncio.TaskGroup, key: _QueueKey) -> None:
-        if (found := self._find_next(key)) is not None:  # It may have been withdrawn or silenced while it waited.
+        found = self._find_next(key)  # It may have been withdrawn or silenced while it waited.
+        if found is not None and self._busy_topics.isdisjoint(topics := topics_of(found[1])):  # Else a poll retries.
             id, notification = found
+            self._busy_topics |= topics
             self._remove(id)  # A failed attempt returns through `update`.
             self._busy_queues.add(key)
             self._slot_holders.add(key)
@@ -158,6 +162,7 @@ class SendQueue:
         if delivery.error:
             log.warning("can't notify %s: %s", notification.channel, delivery.error, extra={"notification": id})
         self._busy_queues.discard(key)
+        self._busy_topics -= topics_of(notification)
         self._to_check.add(key)
         self._free_slot(key)
         self.report(replace(delivery, at=self.now()))

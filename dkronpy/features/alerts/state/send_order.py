@@ -9,14 +9,20 @@ from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 
+ReceiverTopic = tuple[RecipientKey, tuple[str, bool]]
+
+
+def topics_of(notification: Notification) -> set[ReceiverTopic]:
+    return {(notification.receiver, subject.topic) for subject in notification.subjects}
+
 
 def due_in_send_order(unsent: Mapping[str, Notification], now: TimeNs) -> Iterator[tuple[str, Notification]]:
     """Yield the due notifications, most severe first. None overtakes an older notification about the same job."""
     due: list[tuple[str, Notification]] = []
-    earlier: set[tuple[RecipientKey, tuple[str, bool]]] = set()
+    earlier: set[ReceiverTopic] = set()
     for id, notification in sorted(unsent.items()):
         if notification.not_before <= now:
-            topics = {(notification.receiver, subject.topic) for subject in notification.subjects}
+            topics = topics_of(notification)
             if earlier.isdisjoint(topics):
                 due.append((id, notification))
             earlier |= topics

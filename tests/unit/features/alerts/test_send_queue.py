@@ -102,6 +102,15 @@ async def test_an_urgent_message_overtakes_all_but_those_about_its_job() -> None
         assert [await receivers.answer_and_get_next() for _ in range(3)] == ["1", "3", "2"]
 
 
+async def test_a_job_that_changes_its_team_has_one_message_on_its_way_at_a_time(monkeypatch) -> None:
+    monkeypatch.setattr(send_queue, "POLL_INTERVAL_SECONDS", 0.01)
+    async with delivering({"1": about("a", "pager", team="old")}) as receivers:
+        assert await receivers.begun.get() == "1"
+        receivers.queue.update({"2": about("a", "pager", team="new"), "3": about("a", "chat", team="new")})
+        assert await receivers.begun.get() == "3"
+        assert await receivers.answer_and_get_next() == "2"
+
+
 async def test_receivers_that_hang_give_their_slots_back() -> None:
     waiting = {str(number): about(str(number)) for number in range(2 * send_queue.SLOTS + 1)}
     async with delivering(waiting) as receivers:
