@@ -19,7 +19,7 @@ class ReportsFeature(Feature):
         alerts.report_receivers = end_report_receivers
         monitor = OverflowMonitor(host.local_now)
         self.checks = [monitor.check]
-        self.term_tasks = [lambda term: ReportTask.for_term(term, monitor.record_drop, alerts.output_mailer)]
+        self.term_tasks = [lambda term: ReportTask.for_term(term, monitor, alerts.output_mailer)]
 
     def missing_requirements(self) -> Sequence[str]:
         return [

@@ -26,6 +26,7 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.features.alerts.messages.output_mail import OutputMailer
 from dkronpy.features.reports.output import OutputWaiter, ReportedOutput
+from dkronpy.features.reports.overflow import OverflowMonitor
 from dkronpy.features.reports.processors.running import ProcessorRunner
 from dkronpy.features.reports.receivers import ReportClient, end_report_receivers, start_report_receivers
 from dkronpy.features.reports.report import DkronReport
@@ -67,12 +68,12 @@ class ReportTask(TermTask):
     _wake: Callable[[], None]
     _count: Callable[[str, str], None]
     """Counts a report in the metrics, given its receiver and `delivered` or `given_up`."""
-    _on_overflow: Callable[[str], None]
-    """Gets the receiver whose report was dropped because too many are waiting."""
+    _monitor: OverflowMonitor
     _is_output_delayed: Callable[[str], bool]
     _output_mailer: OutputMailer | None = None
 
     def __post_init__(self) -> None:
+        self._monitor.failed_at.clear()  # Other leaders may have delivered reports since.
         self._processors = ProcessorRunner(self._history, self._settings, self._sender, self._needs_output)
         self._client = ReportClient()
         self._senders: dict[str, ReportSender] = {}
@@ -88,7 +89,7 @@ class ReportTask(TermTask):
 
     @classmethod
     def for_term(
-        cls, term: TermContext, on_overflow: Callable[[str], None], output_mailer: OutputMailer | None = None
+        cls, term: TermContext, monitor: OverflowMonitor, output_mailer: OutputMailer | None = None
     ) -> ReportTask:
         parts = term.resources
         return cls(
@@ -98,7 +99,7 @@ class ReportTask(TermTask):
             parts.settings,
             term.wake,
             parts.metrics.count_report,
-            on_overflow,
+            monitor,
             term.is_output_delayed,
             output_mailer,
         )
@@ -253,6 +254,10 @@ class ReportTask(TermTask):
 
     def _sender(self, receiver: str) -> ReportSender:
         if receiver not in self._senders:
-            count = partial(self._count, receiver)
-            self._senders[receiver] = ReportSender(receiver, count, partial(self._on_overflow, receiver))
+            count = partial(self._record_outcome, receiver)
+            self._senders[receiver] = ReportSender(receiver, count, partial(self._monitor.record_drop, receiver))
         return self._senders[receiver]
+
+    def _record_outcome(self, receiver: str, outcome: str) -> None:
+        self._count(receiver, outcome)
+        self._monitor.record_outcome(receiver, outcome)

@@ -11,6 +11,7 @@ import pytest
 
 from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.values.units import DAY, HOUR
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.reports import reporter, sender
 from dkronpy.features.reports.output import SHORT_OUTPUT_BYTES
@@ -107,6 +108,26 @@ async def test_dropped_reports_are_a_fault_and_failures_have_a_reserve(web, monk
     assert bench.monitor.check.probe().keys() == {"reports/webhook"}
     bench.now += FAULT_DURATION_NS
     assert not bench.monitor.check.probe()
+
+
+@pytest.mark.parametrize("ended_by", ["delivery", "time"])
+async def test_a_receiver_that_refuses_reports_is_a_fault(web, monkeypatch, ended_by):
+    monkeypatch.setattr(sender, "RETRY_DELAYS_SECONDS", ())
+    first, second = many(2)
+    web.status = 500
+    async with running(Bench([first, second], **hook(web))) as bench:
+        bench.add([first])
+        await eventually(lambda: bench.reported)
+        bench.now += HOUR
+        faults = bench.monitor.check.probe()
+        assert {name: fault.alarm_after_seconds for name, fault in faults.items()} == {"reports/webhook": 900}
+        if ended_by == "time":
+            bench.now += DAY
+        else:
+            web.status = 200
+            bench.add([second])
+            await eventually(lambda: len(bench.reported) == 2)
+        assert not bench.monitor.check.probe()
 
 
 async def test_a_start_report_that_the_end_overtakes_is_counted(web, monkeypatch, caplog):

@@ -60,7 +60,7 @@ class Bench:
             lambda: self.settings,
             lambda: None,
             lambda *outcome: self.counts.update([outcome]),
-            self.monitor.record_drop,
+            self.monitor,
             lambda node: False,
         )
 
