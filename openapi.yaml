@@ -967,11 +967,11 @@ paths:
       tags: [cluster]
       summary: Server-sent events, as they happen and without replay.
       description: '`ready` comes first, then `job` {change, name, job}, `execution` (without output), `trigger` {change, job_name, group,
-        run_id}, `backfill` {change, job_name}, `drain` {node, drained}, `group` and `channel` {change, name}, `notification` and `silence`
-        {change, id}, `leader` {leader, epoch} and `pause` {paused, reason}; and, if asked for, `overview`, as of `/v1/overview`, at most
-        once a second, and `activity`, as in `/v1/activity`. `change` is `created`, `changed` or `deleted`; a trigger that is deleted
-        has begun, or was cancelled. A reader that does not keep up is dropped. The stream also ends when its reader''s roles change.
-        If a job changes so that they no longer cover it, the reader learns that it was deleted.'
+        run_id}, `backfill` {change, job_name}, `drain` {node, drained}, `group`, `calendar` and `channel` {change, name}, `notification`
+        and `silence` {change, id}, `leader` {leader, epoch} and `pause` {paused, reason}; and, if asked for, `overview`, as of `/v1/overview`,
+        at most once a second, and `activity`, as in `/v1/activity`. `change` is `created`, `changed` or `deleted`; a trigger that is
+        deleted has begun, or was cancelled. A reader that does not keep up is dropped. The stream also ends when its reader''s roles
+        change. If a job changes so that they no longer cover it, the reader learns that it was deleted.'
       parameters:
       - name: only
         description: 'The events to send, separated by commas. Default: all except `overview` and `activity`.'
@@ -4707,7 +4707,7 @@ paths:
       tags: [notifications]
       summary: Hold back the messages for which every given condition holds. Runs and checks go on.
       description: 'The caller must be allowed to run every job that the silence can cover: all jobs, if it names none. When it ends,
-        channels are notified of what is still broken. A cluster has at most 1,000 silences.'
+        channels are notified of what is still broken. A team has at most 1,000 silences.'
       parameters:
       - {$ref: '#/components/parameters/IdempotencyKey'}
       requestBody:

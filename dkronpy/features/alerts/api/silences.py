@@ -131,7 +131,7 @@ class SilenceRoutes(ContextResource, tag="notifications"):
         """Hold back the messages for which every given condition holds. Runs and checks go on.
 
         The caller must be allowed to run every job that the silence can cover: all jobs, if it names none. When it
-        ends, channels are notified of what is still broken. A cluster has at most 1,000 silences.
+        ends, channels are notified of what is still broken. A team has at most 1,000 silences.
 
         jobs: Names of jobs. `*` stands for any text.
         nodes: Names of nodes: their alarms, and runs that failed only there.

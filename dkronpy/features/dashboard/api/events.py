@@ -208,12 +208,12 @@ class EventRoutes(ContextResource, tag="cluster"):
         """Server-sent events, as they happen and without replay.
 
         `ready` comes first, then `job` {change, name, job}, `execution` (without output), `trigger` {change, job_name,
-        group, run_id}, `backfill` {change, job_name}, `drain` {node, drained}, `group` and `channel` {change, name},
-        `notification` and `silence` {change, id}, `leader` {leader, epoch} and `pause` {paused, reason}; and, if asked
-        for, `overview`, as of `/v1/overview`, at most once a second, and `activity`, as in `/v1/activity`. `change` is
-        `created`, `changed` or `deleted`; a trigger that is deleted has begun, or was cancelled. A reader that does not
-        keep up is dropped. The stream also ends when its reader's roles change. If a job changes so that they no longer
-        cover it, the reader learns that it was deleted.
+        group, run_id}, `backfill` {change, job_name}, `drain` {node, drained}, `group`, `calendar` and `channel`
+        {change, name}, `notification` and `silence` {change, id}, `leader` {leader, epoch} and `pause` {paused,
+        reason}; and, if asked for, `overview`, as of `/v1/overview`, at most once a second, and `activity`, as in
+        `/v1/activity`. `change` is `created`, `changed` or `deleted`; a trigger that is deleted has begun, or was
+        cancelled. A reader that does not keep up is dropped. The stream also ends when its reader's roles change. If a
+        job changes so that they no longer cover it, the reader learns that it was deleted.
 
         only: The events to send, separated by commas. Default: all except `overview` and `activity`.
         job: Only send events about these jobs. Events that do not concern a job are always sent."""
