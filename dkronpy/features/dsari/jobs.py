@@ -106,7 +106,12 @@ def load_job_directory(
         try:
             job = validate_job(document.value, now=now, old=old, calendars=calendars, channels=channels)
         except SpecError as error:
-            problems += [DsariProblem(_locate(document, field), text) for field, text in error.errors]
+            is_past = all(field == "schedule" and "is in the past" in text for field, text in error.errors)
+            if is_past and old is None and document.value.get("ephemeral"):  # It has probably run and deleted itself.
+                text = "is in the past, so this ephemeral job is left out: remove it, or write a future time"
+                warnings.append(DsariProblem(_locate(document, "schedule"), text))
+            else:
+                problems += [DsariProblem(_locate(document, field), text) for field, text in error.errors]
         else:
             jobs[job.name] = msgspec.structs.replace(job, source=source)
             warnings += [DsariProblem(_locate(document, field), text) for field, text in find_warnings(job)]

@@ -603,3 +603,18 @@ def test_any_file_is_valid_or_rejected(tmp_path: Path, content: bytes, name: str
     (tmp_path / name).write_bytes(content)
     with contextlib.suppress(DsariConfigError):
         jobs_of(tmp_path)
+
+
+def test_a_one_time_job_that_has_deleted_itself_does_not_make_its_directory_invalid(tmp_path):
+    def load(**fields):
+        once = {"command": ["true"], "dkron": {"schedule": "@at 1970-01-01T00:00:01Z", **fields}}
+        config = json.dumps({"jobs": {"other": {"command": ["true"]}, "once": once}})
+        return load_job_directory(write(tmp_path, {"dsari.json": config}), source="/dir", now=10**10)
+
+    content = load(ephemeral=True)
+    assert content.jobs.keys() == {"other"}
+    assert ["jobs.once.schedule" in str(warning) for warning in content.warnings] == [True]
+    with pytest.raises(DsariConfigError, match="is in the past"):
+        load()
+    with pytest.raises(DsariConfigError, match="retries"):
+        load(ephemeral=True, retries=-1)
