@@ -43,7 +43,7 @@ from dkronpy.features.alerts.store.silences import SilenceWriter
 from dkronpy.features.alerts.task import AlertTask
 from dkronpy.features.dashboard.store import SavedViewWriter
 from dkronpy.features.migration.store.migrations import MigrationWriteHooks
-from dkronpy.features.reports.overflow import OverflowMonitor
+from dkronpy.features.reports.monitor import ReceiverMonitor
 from dkronpy.features.reports.reporter import ReportTask
 from dkronpy.features.standby.copier import RecordCopier
 from dkronpy.features.standby.holder import StandbyHolder
@@ -192,7 +192,7 @@ class Region:
             rng=random.Random(1),
             lost_after=120 * SECOND,
             holds_lease=lambda: True,
-            tasks=[partial(AlertTask, self._send), partial(ReportTask.for_term, monitor=OverflowMonitor(lambda: 0))],
+            tasks=[partial(AlertTask, self._send), partial(ReportTask.for_term, monitor=ReceiverMonitor(lambda: 0))],
             suspension=StandbyHolder(self.mirror, liaison.determine_role, liaison.peer_updates),
         )
         async with asyncio.TaskGroup() as group:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dkronpy.core.options.processors import is_known
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.features.feature import Feature, FeatureHost
-from dkronpy.features.reports.overflow import OverflowMonitor
+from dkronpy.features.reports.monitor import ReceiverMonitor
 from dkronpy.features.reports.receivers import end_report_receivers
 from dkronpy.features.reports.reporter import ReportTask
 
@@ -17,7 +17,7 @@ class ReportsFeature(Feature):
         super().__init__(host)
         alerts = host.get_feature(AlertsFeature)
         alerts.report_receivers = end_report_receivers
-        monitor = OverflowMonitor(host.local_now)
+        monitor = ReceiverMonitor(host.local_now)
         self.checks = [monitor.check]
         self.term_tasks = [lambda term: ReportTask.for_term(term, monitor, alerts.output_mailer)]
 

@@ -25,8 +25,8 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputC
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.features.alerts.messages.output_mail import OutputMailer
+from dkronpy.features.reports.monitor import ReceiverMonitor
 from dkronpy.features.reports.output import OutputWaiter, ReportedOutput
-from dkronpy.features.reports.overflow import OverflowMonitor
 from dkronpy.features.reports.processors.running import ProcessorRunner
 from dkronpy.features.reports.receivers import ReportClient, end_report_receivers, start_report_receivers
 from dkronpy.features.reports.report import DkronReport
@@ -68,12 +68,12 @@ class ReportTask(TermTask):
     _wake: Callable[[], None]
     _count: Callable[[str, str], None]
     """Counts a report in the metrics, given its receiver and `delivered` or `given_up`."""
-    _monitor: OverflowMonitor
+    _monitor: ReceiverMonitor
     _is_output_delayed: Callable[[str], bool]
     _output_mailer: OutputMailer | None = None
 
     def __post_init__(self) -> None:
-        self._monitor.failed_at.clear()  # Other leaders may have delivered reports since.
+        self._monitor.begin_term()
         self._processors = ProcessorRunner(self._history, self._settings, self._sender, self._needs_output)
         self._client = ReportClient()
         self._senders: dict[str, ReportSender] = {}
@@ -89,7 +89,7 @@ class ReportTask(TermTask):
 
     @classmethod
     def for_term(
-        cls, term: TermContext, monitor: OverflowMonitor, output_mailer: OutputMailer | None = None
+        cls, term: TermContext, monitor: ReceiverMonitor, output_mailer: OutputMailer | None = None
     ) -> ReportTask:
         parts = term.resources
         return cls(

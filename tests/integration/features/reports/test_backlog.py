@@ -14,8 +14,8 @@ from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.units import DAY, HOUR
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.reports import reporter, sender
+from dkronpy.features.reports.monitor import FAULT_DURATION_NS
 from dkronpy.features.reports.output import SHORT_OUTPUT_BYTES
-from dkronpy.features.reports.overflow import FAULT_DURATION_NS
 from dkronpy.features.reports.receivers import ReportClient
 from dkronpy.storage.history.contract import HistoryError
 from tests.integration.features.reports.test_reporter import GROUP, JOB, Bench, ended, hook, running

@@ -21,7 +21,7 @@ from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.features.reports import sender
-from dkronpy.features.reports.overflow import OverflowMonitor
+from dkronpy.features.reports.monitor import ReceiverMonitor
 from dkronpy.features.reports.reporter import ReportTask
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from tests.support.outside.mail_server import mail_server
@@ -52,7 +52,7 @@ class Bench:
         self.settings = Settings(node_name="s1", **settings)
         self.counts = Counter()
         self.now = GROUP
-        self.monitor = OverflowMonitor(lambda: self.now)
+        self.monitor = ReceiverMonitor(lambda: self.now)
         self.reporter = ReportTask(
             self.scheduler,
             self.history,
