@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import operator
 import sqlite3
 from collections.abc import Callable, Sequence
@@ -12,6 +13,9 @@ import msgspec
 
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryFullError
 from dkronpy.storage.history.text import contains_any_case
+from dkronpy.storage.store.embedded.file import is_low_on_space
+
+log = logging.getLogger(__name__)
 
 _WAL_SIZE_LIMIT_BYTES = 64 << 20
 """The write-ahead log shrinks to this size after a long read has made it grow."""
@@ -39,6 +43,18 @@ def connect(path: Path) -> sqlite3.Connection:
 
 def commit_batch(connection: sqlite3.Connection, path: Path, batch: Sequence[ConnectionWork]) -> list[WorkOutcome]:
     """Do `batch` in one transaction. After an error, retry each item alone, so that only a faulty one fails."""
+    outcomes = _commit(connection, path, batch)
+    try:
+        # SQLite only reuses the write-ahead log once it is large. On a nearly full disk, it would take the store's last
+        # room before that, and then not even a deletion could be written.
+        if is_low_on_space(path):
+            connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
+    except (OSError, sqlite3.Error) as error:  # The outcomes stand.
+        log.debug("the history %s can't be checkpointed: %s", path, error)
+    return outcomes
+
+
+def _commit(connection: sqlite3.Connection, path: Path, batch: Sequence[ConnectionWork]) -> list[WorkOutcome]:
     try:
         connection.execute("BEGIN IMMEDIATE")
     except sqlite3.Error as error:
@@ -51,7 +67,7 @@ def commit_batch(connection: sqlite3.Connection, path: Path, batch: Sequence[Con
             connection.execute("ROLLBACK")
         if len(batch) == 1:
             return [(None, history_error(path, error))]
-        return [outcome for work in batch for outcome in commit_batch(connection, path, [work])]
+        return [outcome for work in batch for outcome in _commit(connection, path, [work])]
     return [(result, None) for result in results]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import signal
 import sqlite3
 import subprocess
@@ -313,6 +314,15 @@ async def test_a_full_disk(small_disk: Path) -> None:
         assert await resized.wait() == 0
         await write(written)
         assert await history.count(ExecutionQuery()) == written + 1
+
+
+async def test_a_history_that_does_not_grow_leaves_room_on_a_nearly_full_disk(small_disk: Path) -> None:
+    async with sqlite(small_disk / "history.db") as history:
+        for number in range(100):
+            run = ran("a", T0 + number)
+            await history.write([run], [piece(run, 0, bytes(20_000))])
+            await history.delete("a", until=run.group)
+        assert shutil.disk_usage(small_disk).free > 1 << 20
 
 
 WRITER = """
