@@ -137,6 +137,8 @@ async def _make_empty(store: Store, history: History, keys: Keys, *, overwrite: 
     while statistics := await history.list_statistics(limit=1):
         require_overwrite()
         await history.delete(statistics[0].job, until=MAX_INT64)
+    if overwrite:  # Deleted executions still count, so the restored ones would count twice.
+        await history.clear_daily_counts()
 
 
 async def _write_history(path: Path, history: History, progress: Callable[[int], None]) -> int:

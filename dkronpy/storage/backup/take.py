@@ -40,6 +40,7 @@ from dkronpy.storage.backup.file import (
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import OnBackup
 from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History, HistoryError
+from dkronpy.storage.history.rules import is_deleted_until
 from dkronpy.storage.store.collector import ChangeCollector
 from dkronpy.storage.store.contract import CompactedError, Delete, Put, Store, list_all, list_pages
 
@@ -48,6 +49,7 @@ UNLIMITED_PAGE_ENTRIES = 1 << 31
 """A page size that lists all keys at once, and so at one revision."""
 _RECORDS_PER_READ = 50
 _OUTPUT_BYTES_PER_LINE = 256_000
+_MOVING_STAGES = (RenameStage.RECORDS, RenameStage.HISTORY)
 
 _WriteLine = Callable[[BackupLine], None]
 
@@ -82,7 +84,8 @@ async def take_backup(
         kept = [execution for execution in part.executions if snapshot.includes(execution)]
         for execution in kept:
             write(BackupExecution(execution))
-        with_output = [each.key for each in kept if each.output_size and each.key not in snapshot.in_flight]
+        # `output_size` can't rule out output: it comes from a report, which a lost run never sent.
+        with_output = [each.key for each in kept if each.state.may_have_run and each.key not in snapshot.in_flight]
         lines += len(kept) + await _write_outputs(history, with_output, write)
         progress(lines)
         cursor = part.cursor
@@ -198,7 +201,7 @@ class _BackupSnapshot:
                     self.jobs[name] = keys.job.decode(value)
                 case "states":
                     self.states[name] = keys.state.decode(value)
-                case "renames" if (rename := keys.rename.decode(value)).stage is RenameStage.HISTORY:
+                case "renames" if (rename := keys.rename.decode(value)).stage in _MOVING_STAGES:
                     self.former_names.append(rename.old)
                 case "backfills":
                     self.backfills[name] = keys.backfill.decode(value)
@@ -215,6 +218,8 @@ class _BackupSnapshot:
         stored = self.in_flight.get(execution.key)
         if stored is not None:
             return stored.state.is_final
+        if execution.group > self.cursor.time and self._is_of_later_job(execution):
+            return False
         fire = execution.fire if execution.reported else execution.group  # an external run's group is not its fire
         if not self.groups.isdisjoint({(execution.job, execution.group), (execution.job, fire)}):
             return False
@@ -234,6 +239,13 @@ class _BackupSnapshot:
         figures = replace(state.figures, recent=b"")
         last = last_finished_execution(state)
         return replace(stored, success=state.success_count, failed=state.error_count, figures=figures, last=last)
+
+    def _is_of_later_job(self, execution: Execution) -> bool:
+        """Return whether a recent execution's job was created after this state. Nothing would ever delete its runs."""
+        if execution.job in self.jobs or execution.job in self.former_names:
+            return False
+        state = self.states.get(execution.job)
+        return state is None or (state.has_adopted_deletion and not is_deleted_until(execution, state.purge))
 
     def _is_backfill_pending(self, execution: Execution) -> bool:
         """Return whether a backfill still has to start this fire."""

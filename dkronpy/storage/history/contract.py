@@ -333,6 +333,10 @@ class History(ABC):
         still count. With `jobs`, count only the executions of these jobs that the history still has."""
 
     @abstractmethod
+    async def clear_daily_counts(self) -> None:
+        """Set the counts of all days to zero. No server may be using the history."""
+
+    @abstractmethod
     async def delete(self, job: str, *, until: TimeNs) -> int:
         """Delete the job's executions with group <= `until` and their output. Also delete its statistics if their
         counting started before `until`. Return the number of deleted executions.

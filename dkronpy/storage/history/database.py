@@ -268,6 +268,9 @@ class DatabaseHistory(History):
         counts = {count.date: count for count in stored}
         return [counts.get(day) or DayCount(day, 0, 0) for day in dates]
 
+    async def clear_daily_counts(self) -> None:
+        await self._write(methodcaller("clear_daily_counts"))
+
     async def delete(self, job: str, *, until: TimeNs) -> int:
         # The second deletion shows whether anything is left, so most jobs need only one transaction.
         runs = changes.DeleteRuns(job, until, _EXECUTIONS_PER_TRANSACTION)

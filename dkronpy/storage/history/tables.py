@@ -154,6 +154,9 @@ class Tables(ABC):
         """Return the stored counters of these days."""
 
     @abstractmethod
+    async def clear_daily_counts(self) -> None: ...
+
+    @abstractmethod
     async def count_ended(
         self, jobs: frozenset[str], since: TimeNs, until: TimeNs
     ) -> list[tuple[TimeNs, ExecutionState, int]]:

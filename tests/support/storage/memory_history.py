@@ -184,6 +184,10 @@ class MemoryHistory(History):
                     days.update({(added[0], "success"): added[1], (added[0], "failed"): added[2]})
         return [DayCount(day, days[day, "success"], days[day, "failed"]) for day in dates]
 
+    async def clear_daily_counts(self) -> None:
+        self._check()
+        self._days.clear()
+
     async def delete(self, job: str, *, until: int) -> int:
         self._check()
         gone = [execution.key for execution in self._of(job) if is_deleted_until(execution, until)]

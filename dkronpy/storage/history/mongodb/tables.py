@@ -221,6 +221,9 @@ class MongoTables(Tables):
         documents = await self._day.find({"_id": {"$gte": first, "$lte": last}}, ["success", "failed"]).to_list()
         return [DayCount(document["_id"], document["success"], document["failed"]) for document in documents]
 
+    async def clear_daily_counts(self) -> None:
+        await self._day.delete_many({})
+
     async def count_ended(
         self, jobs: frozenset[str], since: TimeNs, until: TimeNs
     ) -> list[tuple[TimeNs, ExecutionState, int]]:

@@ -272,6 +272,9 @@ class SqlTables(Tables):
         rows = await self._sql.fetch(statement, first=first, last=last)
         return [DayCount(column_text(date), success, failed) for date, success, failed in rows]
 
+    async def clear_daily_counts(self) -> None:
+        await self._sql.fetch("DELETE FROM day")
+
     async def count_ended(
         self, jobs: frozenset[str], since: TimeNs, until: TimeNs
     ) -> list[tuple[TimeNs, ExecutionState, int]]:

@@ -55,12 +55,15 @@ from dkronpy.storage.history.store.queries import StoreHistoryReader
 from dkronpy.storage.history.store.writer import StoreHistoryWriter
 from dkronpy.storage.store.contract import (
     CommitTooLargeError,
+    Delete,
     Guard,
     Put,
     Store,
     StoreConflictError,
     StoreError,
     StoreFullError,
+    list_all,
+    split_into_commits,
 )
 from dkronpy.util.tasks import run_for_each
 
@@ -272,6 +275,13 @@ class StoreHistory(History):
             if jobs is None:
                 return await self._reader.daily_counts(dates)
             return await self._reader.daily_counts_of_jobs(jobs, dates)
+
+    async def clear_daily_counts(self) -> None:
+        self._writer = None  # It has cached the counts.
+        with self._direct_access():
+            days = await list_all(self._store, self._keys.days_prefix)
+            for operations in split_into_commits(Delete(day.key) for day in days):
+                await self._store.commit([], operations)
 
     async def delete(self, job: str, *, until: TimeNs) -> int:
         return await self._delete({job: until})

@@ -39,9 +39,17 @@ from dkronpy.core.model.runs.execution import (
     TriggerOrigin,
 )
 from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
+from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.values.differences import Difference
 from dkronpy.features.dsari.model import FileMark, SourceRecord
-from dkronpy.storage.backup.file import BackupError, BackupExecution, BackupLine, BackupValue, BackupWriter
+from dkronpy.storage.backup.file import (
+    BackupError,
+    BackupExecution,
+    BackupLine,
+    BackupOutput,
+    BackupValue,
+    BackupWriter,
+)
 from dkronpy.storage.backup.restore import EPOCH_INCREMENT, restore
 from dkronpy.storage.backup.take import UNLIMITED_PAGE_ENTRIES, take_backup
 from dkronpy.storage.catalog.keys import Keys, encode
@@ -375,3 +383,37 @@ async def test_a_backup_leaves_out_the_sessions_of_people(tmp_path: Path) -> Non
         assert not [
             line for line in await lines_of(store, history) if isinstance(line, BackupValue) and "session" in line.key
         ]
+
+
+async def test_a_backup_has_the_output_of_a_lost_run(tmp_path: Path) -> None:
+    """Only a node's report tells the size of an output."""
+    lost = Execution("tick", T - 40 * SECOND, 1, "n1", ExecutionState.LOST, finished=T)
+    chunk = OutputChunk(*lost.key, 0, b"last words")
+    async with opened("memory", tmp_path / "one") as (store, history):
+        await fill(store, history)
+        await history.write([lost], [chunk])
+        assert BackupOutput(chunk) in await lines_of(store, history)
+
+
+async def test_a_backup_leaves_out_the_runs_of_jobs_that_were_created_meanwhile(tmp_path: Path) -> None:
+    """The restored cluster would never delete them, because it doesn't know these jobs."""
+    earlier = [ran("deleted", T + 1), ran("old", T + 1), ran("unknown", T - 1)]
+    async with opened("memory", tmp_path / "one") as (store, history):
+        await fill(store, history)
+        deleted = Put(KEYS.state("deleted"), encode(JobState(adopted=T + 2, purge=T + 2)))
+        renamed = Put(KEYS.rename("1"), encode(Rename("old", "tick", stage=RenameStage.RECORDS, at=T + 2)))
+        await store.commit([], [deleted, renamed])
+        await history.write([*earlier, ran("once", T + 3), ran("deleted", T + 3)], [])
+        kept = {line.execution.key for line in await lines_of(store, history) if isinstance(line, BackupExecution)}
+        assert kept == {execution.key for execution in (*KEPT, *earlier)}
+
+
+@pytest.mark.parametrize("kind", sample(STORES, "sqlite", "memory", "etcd"))
+async def test_overwriting_does_not_count_runs_twice(tmp_path: Path, kind: str) -> None:
+    path = tmp_path / "backup"
+    async with opened(kind, tmp_path / "one") as (store, history):
+        await fill(store, history)
+        await saved(path, store, history)
+        await restore(path, store, history, KEYS, overwrite=True, progress=lambda _: None)
+        days = await history.daily_counts(2, today="2026-11-18")
+        assert sum(day.success for day in days) == len(KEPT)

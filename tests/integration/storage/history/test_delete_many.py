@@ -49,3 +49,10 @@ async def test_retention_applies_to_what_remains(history):
     await history.delete_many({"a": T0})
     await prune(history, 1)
     assert await remaining(history) == (ran("a", T0 + 3),)
+
+
+async def test_clearing_the_daily_counts_starts_them_over(history):
+    await history.write([ran("a", T0), ran("a", T0 + DAY)], [])
+    await history.clear_daily_counts()
+    await history.write([ran("b", T0)], [])
+    assert [day.success for day in await history.daily_counts(2, today="2023-11-15")] == [1, 0]
