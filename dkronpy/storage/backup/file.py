@@ -116,8 +116,8 @@ class BackupWriter:
         return end
 
     def __exit__(self, *_: object) -> None:
-        with suppress(OSError):  # On a full disk, closing repeats the write that has failed.
-            self._raw.close()
+        with suppress(OSError), self._raw:  # On a full disk, closing repeats the write that has failed.
+            self._file.close()
         self._temp_path.unlink(missing_ok=True)
 
 
