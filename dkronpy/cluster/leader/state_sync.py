@@ -5,6 +5,7 @@ The mirror is the server's in-memory copy of the store. An edit of a job is adop
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 from urllib.parse import unquote
 
@@ -12,6 +13,7 @@ import msgspec
 
 from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.leader.resources import LeaderResources
+from dkronpy.cluster.leader.retry import retry
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import parse_execution_id
@@ -22,17 +24,20 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange
+from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.time_slices import cooperatively
 
 WATCH_GAP_MESSAGE: Final = "the watch of the store was interrupted for so long that edits are missing"
 _JOBS_PER_READ: Final = 250
+_READ_RETRY_SECONDS: Final = 0.2
 
 
 async def load_scheduler_state(resources: LeaderResources, epoch: int) -> SchedulerState:
     """Build the scheduler state from the mirror. The caller must subscribe to the mirror before it awaits anything
     else. Raises LeadershipLostError."""
     mirror = resources.mirror
-    edits = await read_unadopted_edits(resources.catalog)
+    read_edits = partial(read_unadopted_edits, resources.catalog)
+    edits = await retry(read_edits, StoreError, "can't read the edits of jobs yet", lambda: _READ_RETRY_SECONDS)
     now = resources.now()
     reload_count = mirror.reload_count
     concurrent_changes = list[RecordChange]()

@@ -22,9 +22,10 @@ from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writers.secrets import SecretCipher
-from dkronpy.storage.store.contract import Delete, Page, Put, list_all
+from dkronpy.storage.store.contract import Delete, Page, Put, StoreUnavailableError, list_all
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
+from tests.support.virtual_time import on_virtual_clocks
 from tests.support.waiting import eventually
 from tests.unit.cluster.leader.test_sessions import leading
 
@@ -341,3 +342,22 @@ async def test_other_tasks_go_on_while_the_state_loads_and_their_edits_reach_it(
         scheduler = await loading
         assert len(scheduler.jobs) == 50
         assert [name for name, _ in scheduler.inbox.edits] == ["meanwhile"]
+
+
+@on_virtual_clocks
+async def test_a_new_leader_waits_for_a_store_that_fails_while_it_loads() -> None:
+    """Any other error than the loss of the lead would end the whole server."""
+    async with leading() as bench:
+        bench.leader.stop()
+        for _ in range(2):
+            await edit(bench.jobs, "job")
+        list_each = bench.store.list_each
+
+        async def fail_once(_prefixes):
+            bench.store.list_each = list_each
+            raise StoreUnavailableError("etcd has no leader")
+
+        bench.store.list_each = fail_once
+        scheduler = await state_sync.load_scheduler_state(bench.leader._resources, bench.epoch.value.epoch)
+        assert bench.store.list_each is list_each
+        assert scheduler.current("job") == bench.leader._resources.mirror.definitions["job"]
