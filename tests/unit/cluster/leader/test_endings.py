@@ -47,6 +47,20 @@ async def test_a_result_waits_for_its_output(rest: str) -> None:
 
 
 @on_virtual_clocks
+async def test_output_that_follows_its_result_leaves_nothing_in_memory() -> None:
+    async with leading() as bench:
+        sessions = bench.leader.sessions
+        session, key = await dispatch(bench)
+        sessions.receive(session, messages.ExecutionEnded(key, ExecutionState.SUCCESS, 1, 2, 0, size=2, tail_start=2))
+        assert await stored_state(bench, key, MAX_OUTPUT_STALL_SECONDS + 1) is ExecutionState.SUCCESS
+        for offset in range(2):
+            sessions.receive(session, messages.OutputPart(key, offset, b"x"))
+            await asyncio.sleep(1)
+        assert messages.OutputStored(key, 2) in session.sent
+        assert not any(table for table in vars(sessions._results["n1"]).values() if isinstance(table, dict))
+
+
+@on_virtual_clocks
 async def test_a_killed_dispatch_that_the_node_never_got_is_not_sent_again() -> None:
     async with leading() as bench:
         session, key = await dispatch(bench)
