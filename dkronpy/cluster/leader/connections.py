@@ -201,8 +201,7 @@ async def keep_session(
         try:
             address = member.tags["rpc_addr"]
             async with endpoint.connect(dialer, name, keys, address, member.name, CONNECT_TIMEOUT_SECONDS) as channel:
-                attempts.succeeded()
-                await _run_session(sessions, clocks, channel, store)
+                await _run_session(sessions, clocks, channel, store, attempts)
         except _ForeignStoreError as error:
             if str(error) != refusal:
                 log.warning("a node refuses runs from this leader: %s", error, extra={"peer": member.name})
@@ -214,7 +213,11 @@ async def keep_session(
 
 
 async def _run_session(
-    sessions: NodeSessions, clocks: NodeClocks, channel: RpcChannel[ToLeader | AttachRejected], store: StoreId | None
+    sessions: NodeSessions,
+    clocks: NodeClocks,
+    channel: RpcChannel[ToLeader | AttachRejected],
+    store: StoreId | None,
+    attempts: _ConnectAttempts,
 ) -> None:
     clocks.record_offset(channel.peer, channel.offset)
     session = sessions.attach(channel.peer, lambda attach: RemoteSession(channel, replace(attach, store=store)))
@@ -229,6 +232,8 @@ async def _run_session(
     try:
         await run_channel(channel, handle)
     finally:
+        if session.node in sessions.spools:  # Otherwise the node has accepted the connection, but not the session.
+            attempts.succeeded()
         sessions.detach(session)
 
 

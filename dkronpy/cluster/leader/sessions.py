@@ -191,7 +191,7 @@ class NodeSessions:
         self._open: dict[str, NodeSession] = {}
         self._results: dict[str, HeldResults] = {}
         self._disconnected_since: dict[str, float] = {}
-        """The event loop time at which `seconds_disconnected` first found each node without a session."""
+        """The event loop time at which `seconds_disconnected` first missed each node, until its next inventory."""
 
     def attach(self, node: str, connect: Callable[[Attach], S]) -> S:
         """Begin a session with a node. `connect` opens it, and its exceptions pass through."""
@@ -199,7 +199,6 @@ class NodeSessions:
         self._forget(node)
         self._open[node] = session
         self._results[node] = HeldResults(self._deliver_result)
-        self._disconnected_since.pop(node, None)
         self._wake()
         return session
 
@@ -277,6 +276,8 @@ class NodeSessions:
                 self._history.add_output(key, offset, data)
                 return
             case Inventory(spool):
+                # A node that can't begin a session, for example on a full disk, still accepts every connection.
+                self._disconnected_since.pop(session.node, None)
                 self.spools[session.node] = spool
                 self.executors_by_node[session.node] = message.executors
                 self._capabilities[session.node] = msgspec.structs.replace(message, executions=())

@@ -61,6 +61,29 @@ async def test_output_that_follows_its_result_leaves_nothing_in_memory() -> None
 
 
 @on_virtual_clocks
+async def test_a_run_is_lost_if_its_node_accepts_connections_but_begins_no_session() -> None:
+    async with leading(lost_after=5) as bench:
+        session, key = await dispatch(bench)
+        for _ in range(20):
+            bench.leader.sessions.detach(session)
+            await asyncio.sleep(0.7)
+            session = bench.attach(spool=None)
+        assert await stored_state(bench, key) is ExecutionState.LOST
+
+
+@on_virtual_clocks
+async def test_a_run_is_kept_if_its_node_keeps_returning_in_time() -> None:
+    async with leading(lost_after=5) as bench:
+        session, key = await dispatch(bench)
+        for _ in range(5):
+            bench.leader.sessions.detach(session)
+            await asyncio.sleep(3)
+            session = bench.attach(spool=None)
+            bench.leader.sessions.receive(session, messages.Inventory("spool", (messages.ExecutionStatus(key, 1, 0),)))
+        assert await stored_state(bench, key) is None
+
+
+@on_virtual_clocks
 async def test_a_killed_dispatch_that_the_node_never_got_is_not_sent_again() -> None:
     async with leading() as bench:
         session, key = await dispatch(bench)
