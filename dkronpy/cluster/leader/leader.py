@@ -152,8 +152,7 @@ class Leader:
             self._deletions.clear_history(name)
         for execution in self._scheduler.unarchived:
             self._history.add_result(execution, None)
-        for name in self._scheduler.finished_ephemeral_jobs():
-            self._deletions.delete_job(name)
+        self._delete_ephemeral_jobs(self._scheduler.finished_ephemeral_jobs())
         role = f", {reason}" if (reason := resources.suspension.reason) else ""
         log.info("leading: %d jobs%s", len(resources.mirror.jobs), role, extra={"epoch": self._scheduler.epoch})
         try:
@@ -248,8 +247,7 @@ class Leader:
             self._history.add_result(execution, report)
         for report in step.late_reports:
             self._history.add_late_report(report)
-        for name in step.finished_ephemeral_jobs:
-            self._deletions.delete_job(name)
+        self._delete_ephemeral_jobs(step.finished_ephemeral_jobs)
         for name, until in step.purge:
             self._deletions.purge_job(name, until)
         for task in self._tasks:
@@ -257,6 +255,12 @@ class Leader:
         self._statistics.on_commit(step.states)
         self._resources.metrics.record_step(step)
         self._resources.failure_log.add(execution for execution, _ in step.results)
+
+    def _delete_ephemeral_jobs(self, names: Sequence[str]) -> None:
+        """Delete the jobs as the scheduler knows them. In the mirror, a name may already belong to a new job."""
+        for name in names:
+            if (job := self._scheduler.jobs.get(name)) is not None:
+                self._deletions.delete_job(job)
 
     def _on_started(self, message: ExecutionStarted) -> None:
         for task in self._tasks:

@@ -271,10 +271,9 @@ class DeletionQueue:
         """Delete what a deleted job leaves behind, up to a time: its history, edits, links and ping URL."""
         self._add_to_batch(self._deleted_jobs, name, until, self._purge)
 
-    def delete_job(self, name: str) -> None:
+    def delete_job(self, job: Job) -> None:
         """Delete an ephemeral job that has succeeded."""
-        if (job := self._resources.mirror.definitions.get(name)) is not None:
-            self._add_to_batch(self._ephemeral_jobs, name, job.created, self._delete_jobs)
+        self._add_to_batch(self._ephemeral_jobs, job.name, job.created, self._delete_jobs)
 
     def _add_to_batch(self, waiting: dict[str, TimeNs], name: str, time: TimeNs, work: _BatchWork) -> None:
         if not waiting:

@@ -18,10 +18,7 @@ def deletion_queue(batches):
         batches.put_nowait([*jobs])
         return {}
 
-    resources = SimpleNamespace(
-        mirror=SimpleNamespace(definitions={name: Job(name=name) for name in NAMES}),
-        catalog=SimpleNamespace(jobs=SimpleNamespace(delete_ephemeral=delete_ephemeral)),
-    )
+    resources = SimpleNamespace(catalog=SimpleNamespace(jobs=SimpleNamespace(delete_ephemeral=delete_ephemeral)))
     return DeletionQueue(resources, Inbox(), None, lambda: None)
 
 
@@ -29,7 +26,7 @@ async def test_jobs_that_do_not_fit_into_a_batch_follow_in_later_batches():
     batches = asyncio.Queue()
     queue = deletion_queue(batches)
     for name in NAMES:
-        queue.delete_job(name)
+        queue.delete_job(Job(name))
     async with asyncio.timeout(10), asyncio.TaskGroup() as tasks:
         running = tasks.create_task(queue.run())
         deleted = [await batches.get() for _ in range(3)]
@@ -41,5 +38,5 @@ def test_a_queued_job_leaves_no_reference_cycle():
     queue = deletion_queue(asyncio.Queue())
     gc.collect()
     for name in NAMES:
-        queue.delete_job(name)
+        queue.delete_job(Job(name))
     assert gc.collect() < len(NAMES)  # Other threads may leave a few objects.

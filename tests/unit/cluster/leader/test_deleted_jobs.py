@@ -1,0 +1,46 @@
+"""The leader deletes jobs and their history while users change them, and while the history is unavailable."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes import messages
+from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.storage.history.contract import HistoryError
+from tests.support.virtual_time import on_virtual_clocks
+from tests.support.waiting import eventually
+from tests.unit.cluster.leader.test_sessions import Bench, RecordingSession, leading
+
+ONCE = Job("job", schedule="@manually", executor="shell", ephemeral=True)
+SETTLE_SECONDS = 30
+
+
+async def start(bench: Bench, job: Job) -> tuple[RecordingSession, messages.ExecutionEnded]:
+    """Start a run of the job, and return the result with which it can succeed."""
+    session = bench.attach()
+    await bench.jobs.put(job, by="test")
+    await bench.ask()
+    await eventually(session.orders)
+    return session, messages.ExecutionEnded(session.orders()[0].key, ExecutionState.SUCCESS, 1, 2, 0)
+
+
+@pytest.mark.parametrize("recreated", [False, True])
+@on_virtual_clocks
+async def test_a_job_that_takes_the_name_of_a_finished_one_during_a_commit_stays(recreated: bool) -> None:
+    async with leading() as bench:
+        session, result = await start(bench, ONCE)
+        bench.history.broken = HistoryError("the history is down")
+        bench.leader.sessions.receive(session, result)
+        await asyncio.sleep(SETTLE_SECONDS)
+        bench.store.held.clear()
+        bench.history.broken = None
+        await eventually(bench.store.waits.is_set)  # This commit removes the run.
+        if recreated:
+            await bench.jobs.delete("job", by="test")
+            await bench.jobs.put(ONCE, by="test")
+        bench.store.held.set()
+        await asyncio.sleep(SETTLE_SECONDS)
+        assert ("job" in bench.leader._resources.mirror.jobs) is recreated
