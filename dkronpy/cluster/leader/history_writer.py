@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
@@ -80,6 +80,7 @@ class HistoryWriter:
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
         """Results and output, and whether the node reported the result."""
         self._written_items = 0
+        self._batch_written = asyncio.Event()
         self._batch_limit = MAX_BATCH_ITEMS
         """The current batch size. It is halved after a failure, in case the batch was too large for the history."""
         self._late_reports: deque[ExecutionEnded] = deque()
@@ -104,6 +105,15 @@ class HistoryWriter:
         """Why the history can't be written, if it is full or has been unavailable for `FAULT_AFTER_SECONDS`."""
         needs_attention = isinstance(self._failure, HistoryFullError) or self.unavailable_seconds >= FAULT_AFTER_SECONDS
         return str(self._failure) if needs_attention else None
+
+    async def flush_jobs(self, until: Mapping[str, TimeNs]) -> None:
+        """Wait until the queued results and output of these jobs' runs are written, up to each job's time."""
+        items = (execution or chunk for execution, chunk, _ in self._queue)
+        if any(item is not None and item.group <= until.get(item.job, -1) for item in items):
+            position = self._written_items + len(self._queue)
+            while self._written_items < position:
+                self._batch_written.clear()
+                await self._batch_written.wait()
 
     def add_result(self, execution: Execution, report: ExecutionEnded | None) -> None:
         """Write a result, and the end of the output if the report has it."""
@@ -188,6 +198,7 @@ class HistoryWriter:
         for _ in range(taken):
             self._queue.popleft()
         self._written_items += taken
+        self._batch_written.set()
         output = [((c.job, c.group, c.attempt, c.node), c.offset + len(c.data)) for c in chunks]
         self._on_stored(StoredBatch(executions, reported, output))
         for key, _ in output:

@@ -102,7 +102,7 @@ class Leader:
         scheduler.ephemeral_retention = resources.settings().retention_ephemeral
         quantiles = resources.metrics.job_renderer.quantiles
         self._statistics = StatisticsWriter(history, quantiles, scheduler.jobs, scheduler.states, self._on_folded)
-        self._deletions = DeletionQueue(resources, scheduler.inbox, self._statistics, self._wake.set)
+        self._deletions = DeletionQueue(resources, scheduler.inbox, self._statistics, self._history, self._wake.set)
         self._deletions.add(lambda: renamer.move_histories(self._statistics.write_lock))
         term = TermContext(
             resources,

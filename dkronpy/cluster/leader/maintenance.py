@@ -13,6 +13,7 @@ from typing import Final, TypeVar
 
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
+from dkronpy.cluster.leader.history_writer import HistoryWriter
 from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
 from dkronpy.cluster.leader.statistics import StatisticsWriter
@@ -237,6 +238,7 @@ class DeletionQueue:
     _resources: LeaderResources
     _inbox: Inbox
     _statistics: StatisticsWriter
+    _writer: HistoryWriter
     _wake: Callable[[], None]
     _queue: asyncio.Queue[Callable[[], Awaitable[None]]] = field(default_factory=asyncio.Queue)
     _deleted_jobs: dict[str, TimeNs] = field(default_factory=dict)
@@ -288,6 +290,7 @@ class DeletionQueue:
         await asyncio.sleep(0 if is_behind else BATCH_DELAY_SECONDS)
 
     async def _purge(self, jobs: Mapping[str, TimeNs]) -> None:
+        await self._writer.flush_jobs(jobs)  # A repeated result or late output would bring its run back.
         async with self._statistics.write_lock:
             await _retry(lambda: self._resources.history.delete_many(jobs), HistoryError)
         await _retry(lambda: self._resources.catalog.jobs.purge(jobs), StoreError)

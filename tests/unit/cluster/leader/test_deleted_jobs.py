@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes import messages
@@ -44,3 +45,28 @@ async def test_a_job_that_takes_the_name_of_a_finished_one_during_a_commit_stays
         bench.store.held.set()
         await asyncio.sleep(SETTLE_SECONDS)
         assert ("job" in bench.leader._resources.mirror.jobs) is recreated
+
+
+@on_virtual_clocks
+async def test_a_result_that_waits_for_the_history_does_not_outlive_its_job() -> None:
+    async with leading() as bench:
+        session, result = await start(bench, replace(ONCE, ephemeral=False))
+        await bench.jobs.delete("job", by="test")
+        write = bench.history.write
+
+        async def write_once(executions, chunks) -> None:
+            """A node that reconnects at this moment repeats its result, which then has to wait."""
+            await write(executions, chunks)
+            bench.history.write = write
+            bench.history.broken = HistoryError("the history is down")
+            bench.leader.sessions.receive(session, result)
+            await asyncio.sleep(1)
+
+        bench.history.write = write_once
+        bench.leader.sessions.receive(session, result)
+        await eventually(lambda: bench.history.broken)
+        await asyncio.sleep(SETTLE_SECONDS)
+        bench.history.broken = None
+        await asyncio.sleep(SETTLE_SECONDS)
+        assert await bench.history.get(*result.key) is None
+        assert "job" not in bench.leader._resources.mirror.states

@@ -19,7 +19,7 @@ def deletion_queue(batches):
         return {}
 
     resources = SimpleNamespace(catalog=SimpleNamespace(jobs=SimpleNamespace(delete_ephemeral=delete_ephemeral)))
-    return DeletionQueue(resources, Inbox(), None, lambda: None)
+    return DeletionQueue(resources, Inbox(), None, None, lambda: None)
 
 
 async def test_jobs_that_do_not_fit_into_a_batch_follow_in_later_batches():
