@@ -213,7 +213,8 @@ async def write_back_runs(store: Store, keys: Keys, mirror: Mirror, epoch: Versi
     the mirror shows them. Raises StoreError, which is a conflict if another server leads."""
     if (rollback := find_pending_rollback(mirror)) is not None:
         deletes = [Delete(key) for key in rollback.finished]
-        puts = [Put(key, encode(run)) for key, run in rollback.current.items() if keys.split(key)[1] in mirror.jobs]
+        records = rollback.records_to_write(keys, mirror)
+        puts = [Put(key, encode(record)) for key, record in records.items() if keys.split(key)[1] in mirror.jobs]
         guards = [Guard(keys.epoch(), epoch.revision)]
         for batch in split_into_commits([*deletes, *puts]):
             await store.commit(guards, batch)

@@ -261,7 +261,9 @@ class Mirror(MirrorTables):
                 current[state.key] = msgspec.structs.replace(stored, early=notable.early)
         entry = entries.get(keys.cursor())
         cursor = None if entry is None else decode_record(keys.cursor, entry.key, entry.value)
-        lost = rollback.detect_rollback(keys, self.cursor.value, cursor, current, entries, self.last_change)
+        lost = rollback.detect_rollback(
+            keys, self.cursor.value, cursor, current, entries, self.last_change, self.unadopted
+        )
         self.rollback = lost or self.rollback
 
     def _apply(self, events: Sequence[StoreEvent | StoreEntry]) -> None:

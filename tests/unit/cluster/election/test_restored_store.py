@@ -8,10 +8,11 @@ import time
 import pytest
 
 from dkronpy.cluster.election.claims import OutdatedEpochError, claim_leadership, write_back_runs
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import EarlyFires, JobState
 from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress, Cursor, RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.planner.timing.backlog import find_undecided_ranges
 from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import encode
@@ -201,6 +202,33 @@ def test_a_backfill_continues_where_it_was_and_early_fires_are_not_repeated() ->
         state = KEYS.state.decode(data.entries[KEYS.state("a")].value)
         assert (state.backfill.started, state.success_count) == (3, 1)
         assert list(early_fires(state)) == [8]
+        await servers.close()
+
+    run(main())
+
+
+def test_fires_of_a_job_that_was_adopted_after_the_snapshot_are_not_repeated() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        await servers.wait_for_leader()
+        data = servers.data
+        jobs = [Job(name, 4) for name in ("adopted", "deleted", "waiting")]
+        data.commit([], [Put(KEYS.job(job.name), encode(job)) for job in jobs])
+        data.commit([], [Put(KEYS.cursor(), encode(Cursor(5, "z", 7)))])
+        snapshot, revision = dict(data.entries), data.revision
+        data.commit([], [Put(KEYS.state("adopted"), encode(JobState(adopted=4))), Delete(KEYS.job("deleted"))])
+        data.commit([], [Put(KEYS.cursor(), encode(cursor := Cursor(10, "z", 12)))])
+        await asyncio.sleep(10)
+        led = servers.terms[-1][2]
+        await servers.restore(snapshot, revision)
+        await servers.until(lambda: servers.leader() and servers.terms[-1][2] > led, 15)
+
+        def undecided(job: Job) -> list[tuple[int, int]]:
+            entry = data.entries.get(KEYS.state(job.name))
+            state = JobState() if entry is None else KEYS.state.decode(entry.value)
+            return find_undecided_ranges(job.name, cursor, state, [Edit(job.since, "me", job)])
+
+        assert {job.name: undecided(job) for job in jobs} == {"adopted": [], "deleted": [], "waiting": [(4, 10)]}
         await servers.close()
 
     run(main())
