@@ -176,13 +176,11 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     decided = max((sweep.to for sweep in scheduler.cursor.sweeps), default=0)
     state = replace(state, adopted=since, adopting=None, decided=decided, settled=settled)
     state = scheduler.observer.on_adopted(state, name, newest)
+    step.set_state(scheduler.states, name, state)  # `adopt` must not see the state of a deleted job of this name.
     if newest is None:
         scheduler.forget(name)
     else:
         scheduler.adopt(newest)
-        if newest.ephemeral and state.spent:
-            scheduler.timeline.remove(name)
-            step.finished_ephemeral_jobs.append(name)
     if deletions or name in scheduler.kept_results:
         scheduler.plan_purge(name, state)
     later_edits = backlog.edits[len(edits) :]
@@ -191,7 +189,8 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
         scheduler.timeline.remove(name)
     else:
         del scheduler.backlogs[name], scheduler.edited[name]
-    step.set_state(scheduler.states, name, state)
+    if scheduler.is_finished_ephemeral(name):
+        step.finished_ephemeral_jobs.append(name)
 
 
 def _apply_shadow_changes(state: JobState, definitions: Sequence[Job | None]) -> JobState:

@@ -27,9 +27,8 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
     scheduler.runs.remove_run(run.job, run.group)
     scheduler.resume_purge(run.job)
     step.drop_run(run.job, run.group)
-    job = scheduler.jobs.get(run.job)
-    if job is not None and job.ephemeral and run.succeeded:
-        step.finished_ephemeral_jobs.append(job.name)
+    if scheduler.is_finished_ephemeral(run.job) and run.succeeded:
+        step.finished_ephemeral_jobs.append(run.job)
 
 
 # ---- Starts dependent jobs after their parents' runs.

@@ -342,5 +342,13 @@ class SchedulerState(JobDefinitions):
 
     def finished_ephemeral_jobs(self) -> list[str]:
         """Return the ephemeral jobs that have succeeded and whose run has left the store."""
-        finished = self.states.spent_among(self.jobs)
+        finished = filter(self.is_finished_ephemeral, self.states.spent_among(self.jobs))
         return [name for name in finished if not any(run.succeeded for run in self.runs.of_job(name))]
+
+    def is_finished_ephemeral(self, name: str) -> bool:
+        """Return whether the job is ephemeral and has succeeded. While an edit waits, the name may already belong to a
+        new job, so the answer is no until the adoption."""
+        job = self.jobs.get(name)
+        if job is None or not job.ephemeral or name in self.edited or name in self.upcoming_edits:
+            return False
+        return self.state(name).spent

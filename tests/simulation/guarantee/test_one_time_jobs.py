@@ -1,0 +1,78 @@
+"""A one-time or ephemeral job runs once, is only deleted after its own success, and leaves nothing behind."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import MILLISECOND, SECOND
+from tests.simulation.world import World
+
+ONCE = Job("once", 0, schedule="@at 2027-01-15T08:00:01Z", ephemeral=True)
+AGAIN = replace(ONCE, schedule="@at 2027-01-15T08:00:10Z")
+
+
+class OneTimeWorld(World):
+    """A cluster whose runs succeed in the next tick, and which notes the jobs that the leader would delete."""
+
+    def __init__(self, *jobs: Job) -> None:
+        super().__init__(1, faults=False)
+        self.fail_rate = 0
+        self.duration = MILLISECOND
+        self.to_delete: list[str] = []
+        self.take_lead()
+        for job in jobs:
+            self.put(job)
+
+    def take_lead(self) -> None:
+        super().take_lead()
+        self.to_delete += self.scheduler.finished_ephemeral_jobs()
+
+    def _carry_out(self, step: Step) -> None:
+        self.to_delete += step.finished_ephemeral_jobs
+        super()._carry_out(step)
+
+    @property
+    def starts(self) -> int:
+        return len(self.nodes["n1"].starts)
+
+
+@pytest.mark.parametrize("seen_first", [False, True])
+def test_the_success_of_a_deleted_job_does_not_delete_a_new_one_of_its_name(seen_first: bool) -> None:
+    world = OneTimeWorld(ONCE)
+    world.advance(SECOND)
+    if not seen_first:  # The run is about to leave the store when the edits arrive.
+        world.now += SECOND
+        world._nodes_work()
+        world.step()
+    world.delete("once")
+    world.put(AGAIN)
+    world.advance(5 * SECOND)
+    assert (world.starts, world.to_delete) == (1, [])
+    world.advance(5 * SECOND)
+    assert (world.starts, world.to_delete) == (2, ["once"])
+
+
+@pytest.mark.parametrize("changes_leader", [False, True])
+def test_a_job_fires_if_it_is_created_just_after_its_namesake_has_deleted_itself(changes_leader: bool) -> None:
+    world = OneTimeWorld(ONCE)
+    world.advance(2 * SECOND)
+    world.delete(world.to_delete.pop())
+    world.put(AGAIN)
+    if changes_leader:
+        world.take_lead()
+    world.advance(5 * SECOND)
+    assert not world.to_delete
+    world.advance(5 * SECOND)
+    assert (world.starts, world.to_delete) == (2, ["once"])
+
+
+def test_a_job_that_is_edited_after_its_success_is_still_deleted() -> None:
+    world = OneTimeWorld(ONCE)
+    world.advance(1250 * MILLISECOND, tick=SECOND)
+    world.to_delete.clear()
+    world.put(replace(ONCE, owner="me"))
+    world.advance(SECOND)
+    assert world.to_delete == ["once"]
