@@ -130,7 +130,7 @@ def _decide_portion(
     decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit)
     for count, decision in enumerate(decisions, 1):
         apply_decision(scheduler, step, decision, now)
-        if not step.has_room(3):  # A run on many nodes may fill the step.
+        if count < len(decisions) and not step.has_room(3):  # A run on many nodes may fill the step.
             position = decision.last or decision.fire
             del decisions[count:]
             break

@@ -76,3 +76,12 @@ def test_a_job_that_is_edited_after_its_success_is_still_deleted() -> None:
     world.put(replace(ONCE, owner="me"))
     world.advance(SECOND)
     assert world.to_delete == ["once"]
+
+
+@pytest.mark.parametrize("max_parts", range(12, 16))
+def test_a_fire_from_before_the_creation_runs_once_although_it_fills_the_step(max_parts: int) -> None:
+    late = replace(ONCE, schedule="@after 2027-01-15T07:59:59Z <PT1M", ephemeral=False)
+    world = OneTimeWorld(*(replace(late, name=f"late-{number}") for number in range(10)))
+    world.max_parts = max_parts
+    world.advance(SECOND)
+    assert world.starts == 10
