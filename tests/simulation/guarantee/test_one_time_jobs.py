@@ -85,3 +85,14 @@ def test_a_fire_from_before_the_creation_runs_once_although_it_fills_the_step(ma
     world.max_parts = max_parts
     world.advance(SECOND)
     assert world.starts == 10
+
+
+@pytest.mark.parametrize("changes_leader", [False, True])
+def test_a_job_does_not_fire_between_its_success_and_its_deletion(changes_leader: bool) -> None:
+    world = OneTimeWorld(replace(ONCE, schedule="* * * * * *"))
+    world.advance(5 * SECOND)
+    world.delete("once")
+    if changes_leader:
+        world.take_lead()
+    world.advance(SECOND)
+    assert world.starts == 1

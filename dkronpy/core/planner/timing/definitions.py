@@ -144,6 +144,9 @@ class JobDefinitions:
         parts = split_by_definition(find_undecided_ranges(name, self.cursor, state, edits), definitions)
         if not parts:
             return spans
+        if state.spent:  # An ephemeral job has no fires after its success, but a new job of its name does.
+            deleted_at = next((edit.since for edit in edits if edit.job is None), END_OF_SCHEDULES_NS)
+            parts = [part for part in parts if not part[0].ephemeral or part[0].since > deleted_at]
         settled = self.decided_fires(name, edits)
         early = early_fires(state)
         for job, after, until in _split_at(early[-1], parts) if early else parts:
