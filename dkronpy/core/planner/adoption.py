@@ -174,7 +174,8 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
             state = restore_counters(state, edit.restored)
     state = _apply_shadow_changes(state, [backlog.adopted, *(edit.job for edit in edits)])
     decided = max((sweep.to for sweep in scheduler.cursor.sweeps), default=0)
-    state = replace(state, adopted=since, adopting=None, decided=decided, settled=settled)
+    spent = state.spent and newest is not None and newest.ephemeral
+    state = replace(state, adopted=since, adopting=None, decided=decided, settled=settled, spent=spent)
     state = scheduler.observer.on_adopted(state, name, newest)
     step.set_state(scheduler.states, name, state)  # `adopt` must not see the state of a deleted job of this name.
     if newest is None:

@@ -96,3 +96,17 @@ def test_a_job_does_not_fire_between_its_success_and_its_deletion(changes_leader
         world.take_lead()
     world.advance(SECOND)
     assert world.starts == 1
+
+
+def test_a_job_that_stops_being_ephemeral_forgets_that_it_was_finished() -> None:
+    world = OneTimeWorld(ONCE)
+    world.advance(2 * SECOND)
+    world.to_delete.clear()
+    world.put(replace(AGAIN, ephemeral=False))
+    world.advance(SECOND)
+    assert not world.store.states["once"].spent  # The API would show no next run, and the watchdog ignore the job.
+    world.put(AGAIN)
+    world.advance(SECOND)
+    assert not world.to_delete
+    world.advance(10 * SECOND)
+    assert (world.starts, world.to_delete) == (2, ["once"])
