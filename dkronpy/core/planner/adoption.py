@@ -190,8 +190,10 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
         scheduler.timeline.remove(name)
     else:
         del scheduler.backlogs[name], scheduler.edited[name]
-    if scheduler.is_finished_ephemeral(name):
-        step.finished_ephemeral_jobs.append(name)
+    # An ephemeral parent can't be deleted until its last dependent job has left it.
+    parents = () if backlog.adopted is None else backlog.adopted.parents
+    freed = [parent for parent in parents if parent not in scheduler.dependents]
+    step.finished_ephemeral_jobs += filter(scheduler.is_finished_ephemeral, (name, *freed))
 
 
 def _apply_shadow_changes(state: JobState, definitions: Sequence[Job | None]) -> JobState:

@@ -110,3 +110,17 @@ def test_a_job_that_stops_being_ephemeral_forgets_that_it_was_finished() -> None
     assert not world.to_delete
     world.advance(10 * SECOND)
     assert (world.starts, world.to_delete) == (2, ["once"])
+
+
+def test_a_parent_is_deleted_once_its_last_dependent_job_is_gone() -> None:
+    world = OneTimeWorld(ONCE, *(Job(name, 0, parent_job="once", ephemeral=True) for name in ("a", "b")))
+    world.advance(2 * SECOND)
+    assert sorted(world.to_delete) == ["a", "b", "once"]
+    world.to_delete.clear()  # The store refuses to delete a parent.
+    world.delete("a")
+    world.advance(SECOND)
+    assert not world.to_delete
+    world.delete("b")
+    world.advance(SECOND)
+    assert world.to_delete == ["once"]
+    assert not world.scheduler.dependents

@@ -203,6 +203,8 @@ class JobDefinitions:
         if old is not None:
             for parent in old.parents:
                 self.dependents[parent].discard(old.name)
+                if not self.dependents[parent]:
+                    del self.dependents[parent]
         if new is not None:
             for parent in new.parents:
                 self.dependents.setdefault(parent, set()).add(new.name)
