@@ -321,6 +321,7 @@ class SchedulerState(JobDefinitions):
         """Remove a deleted job and its triggers for later times."""
         super().forget(name)
         self.start_failures.forget_job(name)
+        self.queue.forget_job(name)
         self.new_triggers.extend((job, number) for _, job, number in self.later_triggers if job == name)
 
     def purge_until(self, name: str) -> TimeNs | None:

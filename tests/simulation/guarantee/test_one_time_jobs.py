@@ -124,3 +124,13 @@ def test_a_parent_is_deleted_once_its_last_dependent_job_is_gone() -> None:
     world.advance(SECOND)
     assert world.to_delete == ["once"]
     assert not world.scheduler.dependents
+
+
+def test_the_queue_forgets_the_turn_of_a_deleted_job() -> None:
+    world = OneTimeWorld(*(replace(ONCE, name=name, concurrency_groups=("one",)) for name in ("a", "b")))
+    world.advance(2 * SECOND)
+    assert world.scheduler.queue._last_turn
+    for name in world.to_delete:
+        world.delete(name)
+    world.advance(SECOND)
+    assert not world.scheduler.queue._last_turn

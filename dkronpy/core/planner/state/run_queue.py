@@ -219,6 +219,9 @@ class RunQueue:
         self._turns += 1
         self._last_turn[job] = self._turns
 
+    def forget_job(self, job: str) -> None:
+        self._last_turn.pop(job, None)
+
     def rank(self, job: Job, now: TimeNs) -> tuple[int, int, int, str]:
         """Return the sort key of the job's oldest queued run. The smallest starts first: by priority, then the job
         whose last turn was longest ago, then the run that has waited longest."""
