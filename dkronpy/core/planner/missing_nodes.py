@@ -20,6 +20,7 @@ from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN, max_executions_for
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.schedule import Schedule
+from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.util.plain_text import join_names, join_with_and
 
@@ -131,7 +132,8 @@ def node_wait_deadline(
     """Return until when a run that was due at `since` waits for a node. It doesn't wait if that time has come."""
     if job.wait_for_target or not missing.absent_nodes:
         return now + job.wait_for_target
-    return since + max_node_wait(job, scheduler.schedule(job), trigger)
+    # The limit of `@after` may end beyond any time that can be shown.
+    return min(since + max_node_wait(job, scheduler.schedule(job), trigger), END_OF_SCHEDULES_NS)
 
 
 def max_node_wait(job: Job, schedule: Schedule | None, trigger: Trigger) -> DurationNs:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.step import Step
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, SECOND
 from tests.simulation.world import World
 
@@ -134,3 +135,14 @@ def test_the_queue_forgets_the_turn_of_a_deleted_job() -> None:
         world.delete(name)
     world.advance(SECOND)
     assert not world.scheduler.queue._last_turn
+
+
+def test_a_fire_that_may_be_late_for_ever_waits_for_its_node_until_a_time_that_can_be_shown() -> None:
+    world = OneTimeWorld(replace(ONCE, schedule="@after 2027-01-15T08:00:01Z <P999999W"))
+    world.drained.add("n1")
+    world.advance(2 * SECOND)
+    [waiting] = world.scheduler.runs.queued("once")
+    assert format_rfc3339(waiting.not_before).startswith("2262-")
+    world.drained.clear()
+    world.advance(SECOND)
+    assert world.starts == 1
