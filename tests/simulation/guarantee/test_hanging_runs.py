@@ -184,6 +184,22 @@ def test_a_dead_host_does_not_delay_the_bursts_of_another(world, window, fields)
     check_all(world)
 
 
+@pytest.mark.parametrize("changes_leader", [False, True])
+def test_a_fire_with_a_long_window_does_not_hide_the_misses_behind_it(world, changes_leader) -> None:
+    world.add_calls("dead", 20, window=10)
+    world.put(replace(world.store.jobs["dead-00"], name="dead-patient", catchup=Catchup(3600 * SECOND)))
+    world.advance(30 * SECOND)
+    since = world.now
+    world.advance(25 * SECOND)
+    missed = {each.job for each in world.history.values() if each.counts_as_missed and each.fire > since}
+    assert missed == world.store.jobs.keys() - {"dead-patient"}
+    if changes_leader:
+        world.crash()
+        world.take_lead()
+    end_hanging_runs(world)
+    check_all(world)
+
+
 def test_the_runs_of_many_dead_hosts_do_not_pile_up_without_limit(world) -> None:
     for number in range(60):
         world.add_calls(f"dead{number}", 5)

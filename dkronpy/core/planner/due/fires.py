@@ -104,13 +104,14 @@ class _Turns:
             timeline.sort_urgent_parents(self.now, scheduler.dependents, scheduler.is_urgent)
         self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
         timeline.open_lanes()
+        expired = timeline.expired(self._has_expired)
         while timeline.waiting and self.step.has_room(3):
             fire = self._next_in_turn()
             if fire is not None:
                 timeline.turns += 1
                 scheduler.load.add_backlog_turn()
                 self._take_turn(fire, may_run=True)
-            elif self._has_expired(fire := timeline.oldest()):
+            elif (fire := next(expired, None)) is not None:
                 self._take_turn(fire, may_run=False)
             else:
                 return self.held_by if self.is_sorted else None

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.planner.timing.timeline import FireTimeline, Position
 from dkronpy.core.schedule import Schedule
-from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 MIN_CROWD_JOBS: Final = 200
 """When this many jobs with the same schedule and priority wait, further ones are a crowd, which others overtake."""
@@ -29,6 +29,8 @@ class Lane(NamedTuple):
     """Whether the fires are held back while the cluster is busy. Others only wait while it is swamped."""
     tags: tuple[tuple[str, str], ...]
     """Jobs for other nodes have their own lanes, so that they don't wait for a slow node."""
+    window: DurationNs
+    """The fires of a lane have the same catch-up window, so the first is also the first to expire."""
     destination: str = ""
     """Jobs only get a lane for their destination once it is stuck, because every lane makes each step slower."""
 
@@ -108,7 +110,7 @@ class LanedTimeline(FireTimeline):
         in_crowd = self._waiting_by_kind[kind] > MIN_CROWD_JOBS
         may_be_late = job.catchup.policy is not CatchupPolicy.NONE and job.catchup.window >= MIN_WINDOW_TO_WAIT_NS
         rank = not urgent, -job.priority, in_crowd, -self._claims.get(job.name, 0)
-        lane = Lane(rank, in_crowd and may_be_late, tuple(job.tags.items()))
+        lane = Lane(rank, in_crowd and may_be_late, tuple(job.tags.items()), job.catchup.window)
         self.waiting[job.name] = WaitingFire(position, job, schedule, kind)
         heapq.heappush(self._by_time, position)
         self._push(lane, position)
@@ -160,6 +162,13 @@ class LanedTimeline(FireTimeline):
             else:
                 heapq.heappop(self._fronts)
         return None
+
+    def expired(self, has_expired: Callable[[WaitingFire], bool]) -> Iterator[WaitingFire]:
+        """Yield expired fires: the oldest, then those at the front of each lane, since the oldest may have a longer
+        window. The caller must `put` each job before it takes the next fire."""
+        for positions in [self._by_time, *self._lanes.values()]:
+            while (fire := self._first(positions)) is not None and has_expired(fire):
+                yield fire
 
     def _first(self, positions: list[Position]) -> WaitingFire | None:
         while positions:
