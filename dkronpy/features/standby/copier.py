@@ -104,6 +104,8 @@ class RecordCopier(Writer):
         # Each write requires the pairing record to be unchanged, so that nothing is overwritten after a takeover.
         fence = guard_unchanged(self._keys.of(PAIRING)(), pairing)
         unseen = unseen_jobs(pairing.value, response.stance)
+        if unseen and pairing.value.more_unseen is not None:
+            unseen = {*unseen, *await self._find_unlisted_jobs(*pairing.value.more_unseen)}
         busy = await self._renames.repeat(self._to_copy, fence, unseen)
         if self._mirror.renames_in(RenameStage.REQUESTED, RenameStage.RECORDS):
             return None
@@ -134,6 +136,13 @@ class RecordCopier(Writer):
             keys_by_problem[_DELETED_MESSAGE] = deleted
         missing = tuple(problem.format(join_names(keys)) for problem, keys in keys_by_problem.items())
         return CopyResult(missing, unseen, is_behind=bool(busy))
+
+    async def _find_unlisted_jobs(self, after: TimeNs, revision: int) -> list[str]:
+        """Return the queued jobs that `Pairing.more_unseen` describes. The revision tells them from later copies."""
+        prefix = f"{self._keys.job.name}/"
+        keys = (key async for key in cooperatively(self._to_copy) if key.startswith(prefix))
+        jobs = (self._mirror.jobs.get(key.removeprefix(prefix)) async for key in keys)
+        return [job.value.name async for job in jobs if job and job.value.since > after and job.revision <= revision]
 
     def _has_waited_for(self, busy: Collection[str]) -> bool:
         """Return whether the copy may be reported: no name is busy, or a takeover must not wait any longer."""

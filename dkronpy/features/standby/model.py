@@ -15,6 +15,7 @@ from dkronpy.core.values.units import TimeNs
 STANDBY_AUTHOR: Final = "standby"
 """The audit log names this author for copied records and for automatic changes of role."""
 MAX_UNSEEN_JOBS: Final = 500
+"""How many names the pairing record lists. It must stay small, because every sync rewrites it."""
 
 
 class Promotion(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -57,6 +58,8 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The jobs whose backfills have runs in flight in the other cluster, and must therefore wait here."""
     unseen: tuple[str, ...] = ()
     """Jobs that were written here after the other cluster's last copy. Older versions don't replace them."""
+    more_unseen: tuple[TimeNs, int] | None = None
+    """If there are too many to list: they were written after this time, and up to this revision of the store."""
     trouble: str = ""
     """The reason why the two clusters are not in sync, or ""."""
     missing: tuple[str, ...] = ()
@@ -181,10 +184,12 @@ def must_step_down(pairing: Pairing, peer: PairingStatus) -> bool:
     return not pairing.standby and peer.schedules and peer.other == pairing.id and peer.turn > pairing.turn
 
 
-def step_down(pairing: Pairing, peer: PairingStatus, changed_at: Mapping[str, TimeNs], now: TimeNs) -> Pairing:
+def step_down(
+    pairing: Pairing, peer: PairingStatus, changed_at: Mapping[str, TimeNs], now: TimeNs, revision: int = 0
+) -> Pairing:
     """Return the pairing record with which an active cluster becomes the standby. `changed_at` has the time of each
-    job's last edit or rename."""
-    unseen = tuple(name for name, at in changed_at.items() if at > peer.copied)[:MAX_UNSEEN_JOBS]
+    job's last edit or rename, as of the store's `revision`."""
+    unseen = tuple(name for name, at in changed_at.items() if at > peer.copied)
     return Pairing(
         pairing.id,
         peer.id,
@@ -195,7 +200,8 @@ def step_down(pairing: Pairing, peer: PairingStatus, changed_at: Mapping[str, Ti
         turn=peer.turn,
         decided=pairing.decided,
         catch_up=pairing.catch_up,
-        unseen=unseen,
+        unseen=unseen[:MAX_UNSEEN_JOBS],
+        more_unseen=(peer.copied, revision) if len(unseen) > MAX_UNSEEN_JOBS else None,
     )
 
 

@@ -14,7 +14,14 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, PairingStatus, SyncResponse, must_step_down
+from dkronpy.features.standby.model import (
+    MAX_UNSEEN_JOBS,
+    STANDBY_AUTHOR,
+    Pairing,
+    PairingStatus,
+    SyncResponse,
+    must_step_down,
+)
 from dkronpy.util.plain_text import join_names
 from dkronpy.util.work import IncrementalWork
 
@@ -103,7 +110,8 @@ def apply_response(pairing: Pairing, response: SyncResponse, copied: CopyResult 
     if not pairing.standby:
         return replace(pairing, trouble="", unplanned=pairing.unplanned and now - pairing.since < MIN_TAKEOVER_ALARM_NS)
     if copied is not None:
-        pairing = replace(pairing, other=peer.id, missing=copied.missing, unseen=copied.unseen)
+        pairing = replace(pairing, other=peer.id, missing=copied.missing, unseen=copied.unseen[:MAX_UNSEEN_JOBS])
+        pairing = pairing if len(copied.unseen) > MAX_UNSEEN_JOBS else replace(pairing, more_unseen=None)
         pairing = replace(pairing, decided=response.decided, catch_up=response.catch_up)
         pairing = pairing if copied.is_behind else replace(pairing, copied=response.now)
         pairing = pairing if response.notified is None else replace(pairing, notified=response.notified)

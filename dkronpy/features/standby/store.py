@@ -55,7 +55,8 @@ class PairingWriter(Writer):
             changed_at = {
                 name: max(job.value.since, renamed_at.get(name, 0)) for name, job in self._mirror.jobs.items()
             }
-            await self.replace(pairing, model.step_down(pairing.value, peer, changed_at, self._now()))
+            standby = model.step_down(pairing.value, peer, changed_at, self._now(), self._mirror.revision)
+            await self.replace(pairing, standby)
 
     async def note_standby_release(self, request: SyncRequest) -> None:
         """Record whether the standby runs release 0.3.0, because its requests reach only one of the servers."""

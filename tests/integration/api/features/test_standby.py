@@ -25,10 +25,17 @@ from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.values.units import DAY, SECOND
 from dkronpy.features.dashboard.kinds import VIEWS
 from dkronpy.features.standby.copier import RecordCopier
-from dkronpy.features.standby.kinds import DELETIONS
-from dkronpy.features.standby.model import STANDBY_AUTHOR, PairingStatus, SyncRequest, SyncResponse
+from dkronpy.features.standby.kinds import DELETIONS, PAIRING
+from dkronpy.features.standby.model import (
+    MAX_UNSEEN_JOBS,
+    STANDBY_AUTHOR,
+    Pairing,
+    PairingStatus,
+    SyncRequest,
+    SyncResponse,
+)
 from dkronpy.features.standby.peer_client import PeerClusterClient
-from dkronpy.features.standby.rules import CopyResult, SyncFailure
+from dkronpy.features.standby.rules import CopyResult, SyncFailure, apply_response
 from dkronpy.features.standby.store import pairing_of
 from dkronpy.storage.catalog.chains import descendants
 from dkronpy.storage.catalog.keys import encode
@@ -317,6 +324,31 @@ async def test_changes_that_the_other_cluster_has_never_seen_are_kept(regions: R
     await regions.send("PATCH", "/v1/jobs/changed", {"owner": "bob"})
     assert (await regions.copy(*copied.unseen)).unseen == ("new",)
     assert west.mirror.jobs["changed"].value.owner == "bob"
+
+
+async def test_unseen_jobs_are_kept_although_the_pairing_cannot_list_them_all(regions: Regions) -> None:
+    west = regions.west
+    await west.catalog.jobs.put(Job("stale"), by="ann")
+    await west.write(Put(west.keys.of(PAIRING)(), encode(Pairing("west"))))
+    claim = PairingStatus("east", "west", schedules=True, turn=1, copied=west.catalog.now())
+    names = {f"call-{number}" for number in range(MAX_UNSEEN_JOBS + 2)}
+    await asyncio.gather(*(west.catalog.jobs.put(Job(name), by="ann") for name in names))
+    await west.pairings.step_down_if_needed(claim)
+
+    async def sync() -> Pairing:
+        pairing, response = pairing_of(west.mirror), await regions.bulletin()
+        copied = await regions.copier.copy(response, pairing)
+        await west.pairings.replace(pairing, apply_response(pairing.value, response, copied, west.catalog.now()))
+        return pairing_of(west.mirror).value
+
+    await regions.send("POST", "/v1/jobs", job("copied"))
+    await sync()
+    assert west.mirror.jobs.keys() == {*names, "copied"}
+    await regions.send("DELETE", "/v1/jobs/copied")
+    pairing = await sync()
+    assert west.mirror.jobs.keys() == names
+    assert f"and {len(names) - 10} more: apply them there" in pairing.missing[0]
+    assert len(pairing.unseen) == MAX_UNSEEN_JOBS
 
 
 async def test_nothing_is_copied_once_the_role_has_changed(regions: Regions) -> None:
