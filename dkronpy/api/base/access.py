@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from aiohttp import web
 
-from dkronpy.api.base.requests import is_dashboard
+from dkronpy.api.base.requests import is_dashboard, route_pattern
 from dkronpy.api.base.responses import HttpError, no_job
 from dkronpy.core.model.auth.credentials import AuthMethod
 from dkronpy.core.model.auth.roles import FULL_ACCESS, Access, Permission, Refusal, find_env_refusals, find_refusals
@@ -23,6 +23,7 @@ from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
+RUN_PATH: Final = "/v1/jobs/{job}/runs/{run}"
 FORBIDDEN_HEADERS: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
 
 
@@ -82,8 +83,8 @@ def check_access(request: web.Request, permission: Permission, mirror: Mirror) -
         raise forbidden(permission)
     if job is None and permission is Permission.EDIT:  # the handler checks the job that it creates
         return
-    if job is None and permission is Permission.RUN and "execution" in request.match_info:
-        return  # a kill, whose handler checks the last definition of the deleted job
+    if job is None and ("execution" in request.match_info or route_pattern(request) == RUN_PATH):
+        return  # the handler checks the last definition of the deleted job, with `allows_run`
     if not access.allows(Permission.VIEW, name, job):
         if request.method == "PUT" and permission is Permission.EDIT:
             return  # the handler answers as for a new job that the caller may not create

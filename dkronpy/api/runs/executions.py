@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from functools import partial
 from typing import Annotated, Any, Final
 
@@ -12,7 +12,7 @@ import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base import responses
-from dkronpy.api.base.access import author_of, caller
+from dkronpy.api.base.access import author_of, caller, required_permission
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import ETAG, NEXT_CURSOR, STRING, Doc, HttpHeader, JobDocument, JsonObject, schema_ref
 from dkronpy.api.base.execution_reader import ExecutionReader
@@ -48,6 +48,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.rules import ENDED_STATES
 from dkronpy.storage.history.search import SearchCriteria
+from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
 
 # ---- The last line of an execution's output, which often says best why it failed.
@@ -73,7 +74,12 @@ async def read_last_lines(
     reader: ExecutionReader, visibility: Visibility, executions: Sequence[Execution]
 ) -> dict[ExecutionKey, str]:
     """Return the last line of each execution's output; "" if it has none, or the caller may not see it."""
-    hidden = visibility.with_hidden_output(execution.job for execution in executions)
+    return await _read_last_lines(reader, executions, visibility.with_hidden_output(one.job for one in executions))
+
+
+async def _read_last_lines(
+    reader: ExecutionReader, executions: Sequence[Execution], hidden: Container[str]
+) -> dict[ExecutionKey, str]:
     outputs = await reader.outputs([each for each in executions if each.job not in hidden], _LAST_LINE_TAIL_BYTES)
     return {one.key: last_line(decode_output(outputs[one.key])) if one.key in outputs else "" for one in executions}
 
@@ -203,7 +209,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         self, request: Request, name: JobName, id: ExecutionId, limit: DeferredLimit
     ) -> ExecutionSchema:
         """An execution."""
-        return await self._describe(request, await require_execution(self._context, name, id), limit())
+        return await self._describe(request, await require_execution(self._context, request, name, id), limit())
 
     @route("GET /v1/executions/{execution}", Permission.VIEW, errors=[503])
     async def find_execution(self, request: Request, id: ExecutionId, limit: DeferredLimit) -> ExecutionSchema:
@@ -214,13 +220,13 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         if not matches:
             raise responses.no_execution(id)
         if len(jobs := sorted({execution.job for execution in matches})) > 1:
-            raise responses.HttpError(
-                409, f"several jobs have an execution {id[:200]!r}, so name the job: {', '.join(jobs)}"
-            )
+            detail = f"several jobs have an execution {id[:200]!r}, so name the job: {join_names(jobs)}"
+            raise responses.HttpError(409, detail)
         return await self._describe(request, matches[0], limit())
 
     async def _describe(self, request: Request, execution: Execution, limit: int | None) -> ExecutionSchema:
-        (result,) = await describe_with_output(self._context, request, [execution], output_tail(limit, 1))
+        shown = await allows_run(self._context, request, Permission.OUTPUT, execution.job, execution.group)
+        (result,) = await describe_with_output(self._context, request, [execution], output_tail(limit, 1), shown=shown)
         return result
 
     @route("GET /v1/busy", Permission.VIEW, errors=[503])
@@ -228,7 +234,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         """The running executions in the whole cluster, oldest first."""
         running = [run for run in self._mirror.in_flight() if run.state is not ExecutionState.QUEUED]
         jobs = cooperatively({run.job for run in running})
-        visible = {job async for job in jobs if await self._allows_even_if_deleted(request, Permission.VIEW, job)}
+        visible = {job async for job in jobs if await allows_run(self._context, request, Permission.VIEW, job)}
         running = [run for run in running if run.job in visible]
         running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
         return await responses.respond_counted(request, running, lambda run: describe_execution(run, None))
@@ -239,23 +245,13 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         execution. It may not have ended yet.
 
         An execution that has not started is ended too, and no retry follows. The job may have been deleted."""
-        if not await self._allows_even_if_deleted(request, Permission.RUN, name):
-            raise responses.no_job(name)
-        execution = await require_execution(self._context, name, id)
+        execution = await require_execution(self._context, request, name, id)
         if execution.state.is_final:
             raise responses.HttpError(409, f"the execution has already ended: {execution.state}")
         if execution.reported:
             raise responses.HttpError(409, f"the execution runs on {execution.node}, outside the cluster: end it there")
         await self._catalog.requests.kill(execution.key, by=author_of(request))
         return describe_execution(execution, None)
-
-    async def _allows_even_if_deleted(self, request: Request, permission: Permission, name: str) -> bool:
-        """Runs outlive their job. Roles that select jobs by owner or metadata then go by its last definition."""
-        allowed = self._visibility_of(request).allows(permission, name)
-        if allowed or name in self._mirror.jobs:
-            return allowed
-        definitions = [edit.job for edit in await self._catalog.jobs.list_edits(name) if edit.job is not None]
-        return bool(definitions) and caller(request).access.allows(permission, name, definitions[-1])
 
     @route("DELETE /v1/jobs/{job}/executions", Permission.EDIT, errors=[503, 507])
     async def clear_executions(
@@ -327,16 +323,37 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         """Return the jobs whose runs the caller may see, perhaps with their output, and that have the tags in the
         query; None if these are all. If `job` is given, only that one matters."""
         visibility = self._visibility_of(request)
-        jobs = visibility.names_with_output if filters.output else visibility.names
+        if job is None:
+            jobs = visibility.names_with_output if filters.output else visibility.names
+        else:  # It may have been deleted, as an ephemeral job is after its run.
+            is_allowed = visibility.allows(Permission.OUTPUT if filters.output else Permission.VIEW, job)
+            jobs = None if is_allowed else frozenset[str]()
         if tags := dict(filters.tags):
             tagged = {name for name, stored in visibility.jobs.items() if tags.items() <= stored.value.tags.items()}
             jobs = frozenset(tagged) if jobs is None else jobs & tagged
         return jobs if job is None or jobs is None else jobs & {job}
 
 
-async def require_execution(context: ApiContext, job: str, id: str) -> Execution:
-    """Return a job's execution by its id or its external id. Raises HttpError 404."""
+async def allows_run(
+    context: ApiContext, request: Request, permission: Permission, name: str, group: int = MAX_RUN_ID
+) -> bool:
+    """Runs outlive their job. Roles that select jobs by owner or metadata then go by the last definition of the job
+    that had this name when the run began."""
+    allowed = context.visibility(request).allows(permission, name)
+    if allowed or name in context.services.mirror.jobs:
+        return allowed
+    edits = await context.services.catalog.jobs.list_edits(name)
+    definitions = [edit.job for edit in edits if edit.job is not None and edit.job.created <= group]
+    return bool(definitions) and caller(request).access.allows(permission, name, definitions[-1])
+
+
+async def require_execution(context: ApiContext, request: Request, job: str, id: str) -> Execution:
+    """Return a job's execution by its id or its external id, if the caller has the route's permission for it. Raises
+    HttpError 404."""
     matches = await context.executions.find(id, job)
+    group = matches[0].group if matches else MAX_RUN_ID
+    if not await allows_run(context, request, required_permission(request), job, group):
+        raise responses.no_job(job)
     if not matches:
         raise responses.no_execution(id, job)
     return matches[0]
@@ -350,14 +367,19 @@ def output_tail(limit: int | None, count: int) -> int:
 
 
 async def describe_with_output(
-    context: ApiContext, request: Request, executions: Sequence[Execution], tail: int, with_last_line: bool = False
+    context: ApiContext,
+    request: Request,
+    executions: Sequence[Execution],
+    tail: int,
+    with_last_line: bool = False,
+    *,
+    shown: bool = False,
 ) -> list[ExecutionSchema]:
-    """Return executions with the last `tail` bytes of their output, if the caller may see it. A failed execution also
-    says whether its job has worked since."""
-    visibility = context.visibility(request)
-    hidden = visibility.with_hidden_output(execution.job for execution in executions)
+    """Return executions with the last `tail` bytes of their output, if the caller may see it. `shown` says that this
+    is already known. A failed execution also says whether its job has worked since."""
+    hidden = () if shown else context.visibility(request).with_hidden_output(one.job for one in executions)
     outputs = await context.executions.outputs([e for e in executions if e.job not in hidden], tail)
-    lines = await read_last_lines(context.executions, visibility, executions) if with_last_line else None
+    lines = await _read_last_lines(context.executions, executions, hidden) if with_last_line else None
     items: list[ExecutionSchema] = []
     for execution in executions:
         item = describe_execution(execution, outputs.get(execution.key))

@@ -61,7 +61,7 @@ class OutputRoutes(ContextResource, tag="executions"):
             counts all lines, also those that are no longer stored. A mark says when a line began. The lines up to the
             next mark began less than `precision_seconds` later.
         200: The stored output from the offset up to the first byte that is missing."""
-        execution = await require_execution(self._context, name, id)
+        execution = await require_execution(self._context, request, name, id)
         key = execution.key
         offset = start()
         if follow and request.method == "GET":

@@ -10,13 +10,20 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.access import author_of
+from dkronpy.api.base.access import RUN_PATH, author_of
 from dkronpy.api.base.describe import Doc, schema_ref
 from dkronpy.api.base.parameters import InPath, JobName
-from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, respond, respond_counted
+from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, no_job, respond, respond_counted
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, Int64, RawObject, RunId, Timestamp, time_or_null
-from dkronpy.api.runs.executions import MAX_RUN_ID, DeferredLimit, LastLineFlag, describe_with_output, output_tail
+from dkronpy.api.runs.executions import (
+    MAX_RUN_ID,
+    DeferredLimit,
+    LastLineFlag,
+    allows_run,
+    describe_with_output,
+    output_tail,
+)
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
@@ -61,7 +68,7 @@ class RunResultSchema(msgspec.Struct, frozen=True):
 
 
 class RunRoutes(ContextResource, tag="executions"):
-    @route("GET /v1/jobs/{job}/runs/{run}", Permission.VIEW, errors=[503])
+    @route(f"GET {RUN_PATH}", Permission.VIEW, errors=[503])
     async def get_run(
         self, request: Request, name: JobName, id: RunInPath, limit: DeferredLimit, last_line: LastLineFlag
     ) -> RunResultSchema:
@@ -69,6 +76,8 @@ class RunRoutes(ContextResource, tag="executions"):
 
         An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is reused."""
         group = parse_run_id(id)
+        if not await allows_run(self._context, request, Permission.VIEW, name, group):
+            raise no_job(name)
         found = await self._find(name, group)
         if found is None:  # another server may just have stored it
             await self._catalog.requests.wait_for_run(name, group)
@@ -77,7 +86,8 @@ class RunRoutes(ContextResource, tag="executions"):
         if found is None:
             raise no_run(name, id)
         tail = output_tail(limit(), len(found))
-        executions = await describe_with_output(self._context, request, found, tail, last_line)
+        shown = await allows_run(self._context, request, Permission.OUTPUT, name, group)
+        executions = await describe_with_output(self._context, request, found, tail, last_line, shown=shown)
         run = Run(found) if found else None
         success = run is not None and run.succeeded
         return RunResultSchema(name, group, str(group), _progress_of(run), success, executions)

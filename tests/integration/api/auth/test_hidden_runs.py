@@ -254,3 +254,36 @@ async def test_only_its_owners_see_and_kill_the_run_of_a_deleted_job(shared: Sig
         async with person.post(f"/v1/jobs/gone/executions/{execution.id}/kill") as response:
             assert response.status == (200 if allowed else 404)
         assert (execution.key in shared.node.mirror.kills) is allowed
+
+
+async def test_only_its_owners_read_the_result_of_a_finished_ephemeral_job(shared: SignedIn, mine: Person) -> None:
+    await shared.role("owner", level="runner", owners=["bob"])
+    await shared.role("guest", level="viewer", owners=["bob"])
+    owner, guest = await shared.token("bob", "owner"), await shared.token("gus", "guest")
+    await shared.job("call", owner="bob", ephemeral=True)
+    await shared.node.finish(execution := run("call", 0), b"answer")
+    await shared.node.finish(of_former_job := run("call", 5), SECRET.encode())
+    await shared.node.catalog.jobs.delete("call", by=NODE)
+    for person, output in ((owner, "answer"), (guest, "")):
+        _, _, result = await answered(person, f"jobs/call/runs/{execution.group}?last_line=true")
+        assert (result["success"], result["executions"][0]["last_line"]) == (True, output)
+        _, _, result = await answered(person, f"jobs/call/executions/{execution.id}")
+        assert result["output"] == output
+    async with owner.get(f"/v1/jobs/call/executions/{execution.id}/output") as response:
+        assert await response.text() == "answer"
+    async with guest.get(f"/v1/jobs/call/executions/{execution.id}/output") as response:
+        assert response.status == 403
+    for person, hidden in ((mine, execution), (owner, of_former_job)):
+        for path in (f"runs/{hidden.group}", f"executions/{hidden.id}", f"executions/{hidden.id}/output"):
+            status, _, body = await answered(person, f"jobs/call/{path}")
+            assert (status, body["detail"]) == (404, "there is no job 'call'")
+
+
+async def test_a_team_lists_the_runs_of_its_deleted_job(shared: SignedIn, mine: Person) -> None:
+    for name in ("a-2", "b-2"):
+        await shared.node.catalog.jobs.delete(name, by=NODE)
+    for query in ("job=a-2", "job=a-2&output=wrote"):
+        _, _, executions = await answered(mine, f"executions?{query}")
+        assert executions
+        assert executions == (await answered(shared.admin, f"executions?{query}"))[2]
+    assert (await answered(mine, "executions?job=b-2"))[2] == []

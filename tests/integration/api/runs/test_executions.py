@@ -231,6 +231,9 @@ async def test_finds_an_execution_without_its_job(node: ApiNode, api: TestClient
     await node.fly(msgspec.structs.replace(ran(NOW + 3, ExecutionState.RUNNING, job="job5"), reported=uuid))
     for id, jobs in ((f"{NOW}-1-{NODE}", "job1, job4"), (uuid, "job3, job5")):
         assert (await problem(await api.get(f"/v1/executions/{id}"), 409)).endswith(f"name the job: {jobs}")
+    for number in range(20):
+        await node.finish(ran(NOW, job=f"same-second-{number}"))
+    assert (await problem(await api.get(f"/v1/executions/{NOW}-1-{NODE}"), 409)).endswith(" and 12 more")
 
 
 @pytest.mark.parametrize(
