@@ -6,7 +6,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -18,11 +18,13 @@ from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp
+from dkronpy.cluster.leader.maintenance import default_retention
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.retention import retention_overrides
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
@@ -30,7 +32,14 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, parse_duration_with_unit
 from dkronpy.features.drill import model
-from dkronpy.features.drill.verdict import DrillEvidence, FireAnomaly, FireFinding, find_anomalies, longest_gap
+from dkronpy.features.drill.verdict import (
+    DrillEvidence,
+    FireAnomaly,
+    FireFinding,
+    find_anomalies,
+    find_pruning_horizon,
+    longest_gap,
+)
 from dkronpy.storage.catalog.writing import EditConflictError
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.store.history import MAX_RUNS_PER_JOB
@@ -289,9 +298,11 @@ class DrillRoutes(ContextResource, tag="cluster"):
         async for stored in cooperatively(self._context.job_json.jobs()):
             job = stored.value
             if due := list(self._expected_fires(job, since, until)):
-                kept = min(job.retention.count or self._settings().retention_count, MAX_RUNS_PER_JOB)
+                policy = replace(default_retention(self._settings()), **retention_overrides(job.retention))
+                kept = min(policy.count, MAX_RUNS_PER_JOB)
+                horizon = find_pruning_horizon(policy, by_job[job.name], self._now())
                 starts = probe_starts if job.name == DRILL_JOB_NAME else ()
-                evidence.append(DrillEvidence(job, due, by_job[job.name], kept, starts))
+                evidence.append(DrillEvidence(job, due, by_job[job.name], kept, starts, horizon))
         return evidence
 
     def _expected_fires(self, job: Job, since: TimeNs, until: TimeNs) -> Iterator[TimeNs]:

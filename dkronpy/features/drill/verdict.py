@@ -15,6 +15,8 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason,
 from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
+from dkronpy.storage.history.contract import RetentionPolicy
+from dkronpy.storage.history.rules import FAILED_STATES
 
 _QUEUED_REASONS: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
 """With these reasons, a run waits because of its job's own settings, which is not the drill's fault."""
@@ -47,13 +49,26 @@ class DrillEvidence:
     """The fires of a job that were `due` during the drill, and its executions since the first of them.
 
     `ledger` has a (fire, node) for each process that logged its own start, because the run history can't show double or
-    unrecorded starts. The history keeps at least the newest `kept` executions."""
+    unrecorded starts. The history keeps the newest `kept` executions, unless they were due before `pruned_before`."""
 
     job: Job
     due: Sequence[TimeNs]
     executions: Sequence[Execution]
     kept: int
     ledger: Sequence[tuple[TimeNs, str]] = ()
+    pruned_before: TimeNs = 0
+
+
+def find_pruning_horizon(policy: RetentionPolicy, executions: Sequence[Execution], now: TimeNs) -> TimeNs:
+    """Return the time before which the limits other than `count` may have deleted some of a job's executions."""
+    horizons = [now - age for age in (policy.age, policy.failed_age) if age is not None]
+    failed = {execution.group for execution in executions if execution.state in FAILED_STATES}
+    if policy.failed_count and len(failed) >= policy.failed_count:
+        horizons.append(min(failed))
+    size = sum(execution.output_size for execution in executions)
+    if policy.size is not None and 2 * size > policy.size:  # Otherwise there is room for as much again.
+        horizons.append(min(execution.group for execution in executions))
+    return max(horizons, default=0)
 
 
 def find_anomalies(evidence: DrillEvidence) -> Iterator[FireFinding]:
@@ -72,7 +87,7 @@ def find_anomalies(evidence: DrillEvidence) -> Iterator[FireFinding]:
     for fire in evidence.due:
         records = by_fire[fire] or [span for span in spans if span.fire <= fire <= span.last]
         # An old fire without a record proves nothing if the history has been pruned.
-        if records or logged[fire] or fire >= oldest:
+        if records or logged[fire] or fire >= max(oldest, evidence.pruned_before):
             yield from _check_fire(evidence.job, fire, records, logged[fire])
 
 

@@ -142,6 +142,32 @@ async def test_the_result_waits_for_the_server_and_for_every_fire(node: ApiNode,
     assert [shown[name] for name in figures] == [False, "node2", 0.25, 1.1, 8, 7, 7]
 
 
+@pytest.mark.parametrize(
+    ("retention", "is_missed"),
+    [
+        ({"age": "10s"}, False),
+        ({"failed_age": "10s"}, False),
+        ({"failed_count": 1}, False),
+        ({"size": "15B"}, False),
+        ({"age": "1h", "failed_age": "1h", "failed_count": 2, "size": "1MB"}, True),
+    ],
+)
+async def test_a_run_that_the_retention_may_have_deleted_is_not_missed(
+    node: ApiNode, api: TestClient, retention: dict[str, Any], is_missed: bool
+) -> None:
+    await create(api, "mine", schedule="*/3 * * * * *", retention=retention)
+    await begin(api)
+    await probed(node)
+    fire = NOW + 5 * SECOND  # the second of its two fires
+    await node.finish(
+        Execution("mine", fire, 1, NODE, ExecutionState.FAILED, fire=fire, started=fire, finished=fire, output_size=10)
+    )
+    node.cluster.conditions[NODE] = DrillServerStatus(8, awake=BACK)
+    node.now = BACK + 3 * SECOND + SETTLE_TIMEOUT_NS
+    shown = await result(api)
+    assert (shown["passed"], [one["job"] for one in shown["missed"]]) == (not is_missed, ["mine"] * is_missed)
+
+
 async def test_a_server_that_stays_away_fails_the_drill(node: ApiNode, api: TestClient) -> None:
     await node.catalog.controls.drain("node2", by="anna")
     assert (await begin(api))["no_probe"] == "the other servers are drained"
