@@ -99,6 +99,16 @@ async def test_only_an_effect_uses_up_a_key(node: ApiNode, api: TestClient) -> N
     assert "has been carried out" in await problem(await api.post(RUN, headers=KEY), 410)
 
 
+@pytest.mark.parametrize(("path", "body"), [(RUN, None), ("/v1/jobs", job(owner="ann"))])
+async def test_a_repetition_follows_a_rename(node: ApiNode, api: TestClient, path: str, body: Any) -> None:
+    await create(api)
+    (status, _, first), _ = await sent(api, "POST", path, body)
+    await api.post("/v1/jobs/job1/rename", json={"name": "job2"})
+    (status_again, _, second), repeated = await sent(api, "POST", path, body)
+    assert (status_again, second.get("name"), second.get("run"), repeated) == (status, "job2", first.get("run"), True)
+    assert [*node.mirror.jobs] == ["job2"]
+
+
 @pytest.mark.parametrize("key", ["", "k" * 256, "schlüssel"])
 async def test_bad_keys(node: ApiNode, api: TestClient, key: str) -> None:
     await create(api)
