@@ -31,6 +31,11 @@ _SEARCHED_OPTIONS: Final = ("command", "script", "env_file", "url")
 NEVER: Final = 1 << 63
 
 
+def is_spent(mirror: Mirror, job: Job) -> bool:
+    """Whether an ephemeral job has succeeded, and so fires no more. It still exists if it has dependents."""
+    return job.ephemeral and state_of(mirror, job.name).spent
+
+
 class ExtraFields(NamedTuple):
     """The fields that a feature sets in the JSON of jobs. They are cached `until` that time, or until a record of this
     `kind` changes in the store."""
@@ -107,7 +112,7 @@ class JobJsonCache:
             job,
             state,
             children=self._mirror.dependents.get(job.name, set()) - hidden,
-            next=None if state.spent else cached.next,
+            next=None if is_spent(self._mirror, job) else cached.next,
             running=len(runs),
             waiting=sum(run.is_waiting for run in runs),
             blocked_by=find_blocking_ancestors(self._mirror, job) - hidden,
@@ -131,7 +136,11 @@ class JobJsonCache:
         jobs = [*(self._mirror.jobs if visibility is None else visibility.jobs).values()]
         await self._mirror.compiler.compile_pending(stored.value for stored in jobs)
         real = (stored async for stored in cooperatively(jobs) if not stored.value.shadow)
-        return [(next, stored.value.name) async for stored in real if (next := self.next_fire(stored))]
+        return [
+            (next, stored.value.name)
+            async for stored in real
+            if (next := self.next_fire(stored)) and not is_spent(self._mirror, stored.value)
+        ]
 
     def jobs(self, visibility: Visibility | None = None) -> list[Versioned[Job]]:
         """Return all jobs, or those that are visible, sorted by name."""

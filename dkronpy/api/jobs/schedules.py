@@ -14,7 +14,7 @@ from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject
-from dkronpy.api.base.job_json import JobJsonCache
+from dkronpy.api.base.job_json import JobJsonCache, is_spent
 from dkronpy.api.base.parameters import ExistingJob, InBody, validate_count
 from dkronpy.api.base.query import FalseByDefault, JobNames, QueryTime, integer, with_default
 from dkronpy.api.base.responses import FieldErrorSchema, invalid
@@ -101,6 +101,7 @@ class ScheduleRoutes(ContextResource, tag="schedules"):
         job = stored.value
         if job.dependency is not None:
             return FiresSchema(describe_schedule(job), UNSET, [])
+        count = 0 if is_spent(self._mirror, job) else count
         return await self._fires(job, count, early_fires(state_of(self._mirror, job.name)))
 
     @route("GET /v1/schedule/descriptions", Permission.VIEW)
@@ -294,7 +295,8 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
         loads: list[JobLoadSchema] = []
         async for stored in cooperatively(await self._context.compiled_jobs(request)):
             job = stored.value
-            if not job.shadow and (load := await self._add_fires(heatmap, job, start, start + minutes * MINUTE)):
+            fires = not (job.shadow or is_spent(self._mirror, job))
+            if fires and (load := await self._add_fires(heatmap, job, start, start + minutes * MINUTE)):
                 loads.append(load)
         if jobs:
             busiest = heapq.nsmallest(MAX_LISTED_JOBS, loads, key=lambda load: (-load.fires, load.first, load.name))

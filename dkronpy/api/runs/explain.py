@@ -278,7 +278,7 @@ class _FireExplainer(ContextUser):
         fit = candidates.for_job(job)
         if (pause := self._context.shown_pause) is not None and pause.is_active:
             return _will_not_run(f"because {explain_pause(pause)}", "Resume scheduling before that time to let it run.")
-        if state.spent:
+        if job.ephemeral and state.spent:
             return _will_not_run("because the job is ephemeral: it has succeeded, and is about to be deleted")
         if (excluded := self._context.exclusions.find(job, fire)) is not None:
             until = self._show(excluded.until)

@@ -189,7 +189,7 @@ class TimelineBuilder:
         self, job: Job, start: TimeNs, end: TimeNs, unit: DurationNs
     ) -> Iterator[tuple[RunInterval, int]]:
         """Yield the job's intervals, each with its cost in steps. Fires that a calendar excludes have a count of 0."""
-        if job.shadow or (schedule := readable_schedule(job)) is None:
+        if job.shadow or (job.ephemeral and self.state(job.name).spent) or (schedule := readable_schedule(job)) is None:
             return
         if job.ephemeral and (only := self.exclusions.next_fire(job, schedule, self.now)) is not None:
             end = min(end, only + 1)

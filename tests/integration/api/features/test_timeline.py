@@ -101,6 +101,28 @@ async def test_jobs_without_fires_say_why_and_rows_come_in_pages(api: TestClient
     assert [*await rows(api, search="ONCE")] == [*await rows(api, job="once")] == ["once"]
 
 
+@pytest.mark.parametrize("ephemeral", [True, False])
+async def test_a_job_that_has_succeeded_fires_unless_it_is_still_ephemeral(
+    node: ApiNode, api: TestClient, ephemeral: bool
+) -> None:
+    """An ephemeral job stays while it has dependents, and keeps its state if somebody makes it permanent."""
+    await create(api, "once", ephemeral=ephemeral)
+    await node.state("once", spent=True)
+
+    async def read(path: str) -> Any:
+        async with api.get(f"/v1/{path}") as response:
+            return await response.json()
+
+    fires = {
+        "job": (await read("jobs/once"))["next"],
+        "next": (await read("jobs/once/next"))["fires"],
+        "heatmap": (await read("schedule/heatmap?jobs=true"))["jobs"],
+        "overview": (await read("overview"))["upcoming"],
+        "timeline": (await rows(api))["once"]["bars"],
+    }
+    assert {route: bool(found) for route, found in fires.items()} == dict.fromkeys(fires, not ephemeral)
+
+
 async def test_nodes_and_groups_say_what_is_not_sure(node: ApiNode, api: TestClient) -> None:
     await usual(node, api, "here", "0 14 * * *", 60, concurrency_groups=["db"])
     await usual(node, api, "either", "30 14 * * *", 60, tags={"role": "dkron:1"}, concurrency_groups=["db", "spare"])

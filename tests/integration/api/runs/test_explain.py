@@ -80,6 +80,8 @@ async def test_a_future_fire(node: ApiNode, api: TestClient) -> None:
     assert found["verdict"] == "will_run"
     assert found["explanation"] == Mentions("server leads … still running … skipped")
     await node.state("job1", spent=True)
+    assert (await explain(api))["verdict"] == "will_run", "the job is no longer ephemeral"
+    await create(api, ephemeral=True)
     assert (await explain(api))["verdict"] == "will_not_run"
 
 
