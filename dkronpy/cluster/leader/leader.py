@@ -189,6 +189,7 @@ class Leader:
                 await resources.suspension.check()
                 now = resources.now()
             previous_time = now
+            self._check_for_missed_edits()
             clock_set = self._clock_was_set(now)
             if clock_set or resources.suspension.is_transition_due(scheduler) or scheduler.zone is not default_zone():
                 # The next leader starts from the mirror, in the same epoch.
@@ -354,8 +355,13 @@ class Leader:
                 self._wake.set()
 
     async def _check_mirror(self) -> None:
-        """Raise LeadershipLostError if the mirror lags or has missed edits, which the next leader then loads."""
+        """Raise LeadershipLostError if the mirror lags or has missed edits."""
         await wait_for_mirror(self._resources, self._committer.revision)
+        self._check_for_missed_edits()
+
+    def _check_for_missed_edits(self) -> None:
+        """Raise LeadershipLostError if the mirror has missed edits. The next leader loads them, unless a step has
+        adopted a later edit of the same job."""
         if self._resources.mirror.reload_count != self._mirror_reloads:
             raise LeadershipLostError(WATCH_GAP_MESSAGE)
 

@@ -388,6 +388,27 @@ async def test_a_leader_whose_watch_missed_edits_steps_down() -> None:
 
 
 @on_virtual_clocks
+async def test_a_leader_whose_watch_missed_edits_adopts_no_later_ones() -> None:
+    """The next leader would not look for the missed edits, such as the deletion of an earlier job of that name."""
+    stores: list[SlowStore] = []
+
+    async def lead() -> None:
+        async with leading() as bench:
+            stores.append(bench.store)
+            await bench.ask_for_a_run()
+            bench.store.cut()
+            bench.store.connect()
+            await eventually(lambda: bench.leader._resources.mirror.reload_count)
+            await bench.jobs.put(Job("later", schedule="@manually", executor="shell"), by="me")
+            await asyncio.sleep(1.5 * CHECK_INTERVAL_SECONDS)
+
+    with pytest.raises(ExceptionGroup):
+        await lead()
+    assert "test/jobs/later" in stores[0].data.entries
+    assert "test/states/later" not in stores[0].data.entries
+
+
+@on_virtual_clocks
 async def test_an_order_has_the_secrets_that_its_job_names(caplog: pytest.LogCaptureFixture) -> None:
     async with leading() as bench:
         secrets = bench.leader._resources.catalog.secrets
