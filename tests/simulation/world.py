@@ -480,7 +480,7 @@ class World:
         self.store.edits[name] = [edit for edit in self.store.edits[name] if edit.since > until]
         if self.store.tombstones.get(name, 0) <= until:
             self.store.tombstones.pop(name, None)
-        self.scheduler.inbox.purged.append(name)
+        self.scheduler.inbox.purged.append((name, until))
 
     def purged(self, execution: Execution) -> None:
         """Called with every execution that is deleted with its job."""

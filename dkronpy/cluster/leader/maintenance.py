@@ -294,7 +294,7 @@ class DeletionQueue:
         async with self._statistics.write_lock:
             await _retry(lambda: self._resources.history.delete_many(jobs), HistoryError)
         await _retry(lambda: self._resources.catalog.jobs.purge(jobs), StoreError)
-        self._inbox.purged.extend(jobs)
+        self._inbox.purged.extend(jobs.items())
         self._wake()
 
     async def _delete_jobs(self, jobs: Mapping[str, TimeNs]) -> None:

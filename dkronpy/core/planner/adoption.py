@@ -246,9 +246,9 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
             postponed[name] = until
         del scheduler.purging[name]
     while scheduler.inbox.purged and step.has_room(1):
-        name = scheduler.inbox.purged.popleft()
+        name, until = scheduler.inbox.purged.popleft()
         state = scheduler.states.get(name)
-        if state is None or scheduler.purge_until(name) is not None:
+        if state is None or state.purge > until or scheduler.purge_until(name) is not None:
             continue  # The job has been deleted again, and that purge will be reported too.
         scheduler.digest_positions.pop(name, None)
         if name in scheduler.jobs or name in scheduler.backlogs or name in scheduler.upcoming_edits:

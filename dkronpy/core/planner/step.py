@@ -72,8 +72,8 @@ class Inbox:
     """The executions in `archived` that had any reports to send."""
     cleared: deque[tuple[str, TimeNs]] = field(default_factory=deque)
     """Jobs whose history was deleted on request, up to a time."""
-    purged: deque[str] = field(default_factory=deque)
-    """Deleted jobs whose history, edits and links are gone."""
+    purged: deque[tuple[str, TimeNs]] = field(default_factory=deque)
+    """Deleted jobs whose history, edits and links are gone, up to a time."""
 
     @property
     def start_report_delay(self) -> DurationNs:

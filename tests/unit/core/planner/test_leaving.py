@@ -90,9 +90,23 @@ def test_the_history_of_an_ephemeral_job_goes_when_its_name_is_used_again():
     found.inbox.edits.append(("job", Edit(NOW + 1, job=msgspec.structs.replace(JOB, since=NOW + 1))))
     plan(found, NOW + 2, 50)
     assert purged(found, NOW + 3) == [("job", NOW - 1)]
-    found.inbox.purged.append("job")
+    found.inbox.purged.append(("job", NOW - 1))
     state = plan(found, NOW + 4, 50).states["job"]
     assert (state.purge, state.kept) == (0, False)
+
+
+def test_a_state_stays_until_the_purge_of_the_last_job_of_its_name():
+    """Without the state, a later leader would take the remaining edits for new, and repeat their fires."""
+    found = after_deletion(spent=False)
+    assert purged(found, NOW + 1) == [("job", NOW - 1)]
+    again = msgspec.structs.replace(JOB, since=NOW + 2)
+    found.inbox.edits.extend([("job", Edit(NOW + 2, job=again)), ("job", Edit(NOW + 3))])
+    plan(found, NOW + 4, 50)
+    assert purged(found, NOW + 5) == [("job", NOW + 3)]
+    found.inbox.purged.append(("job", NOW - 1))
+    assert plan(found, NOW + 6, 50) is None
+    found.inbox.purged.append(("job", NOW + 3))
+    assert plan(found, NOW + 7, 50).states == {"job": None}
 
 
 def test_the_oldest_results_of_ephemeral_jobs_go_first_after_the_configured_time():

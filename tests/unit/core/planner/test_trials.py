@@ -56,8 +56,9 @@ def test_a_forgotten_trial_is_killed_and_purged_without_consequences() -> None:
 
     scheduler.inbox.archived.append(step.results[0][0])
     assert not step_after(scheduler, 2 * HOUR + 9 * MINUTE).purge
-    assert [name for name, _ in step_after(scheduler, 2 * HOUR + 10 * MINUTE).purge] == [NAME]
-    scheduler.inbox.purged.append(NAME)
+    purges = step_after(scheduler, 2 * HOUR + 10 * MINUTE).purge
+    assert [name for name, _ in purges] == [NAME]
+    scheduler.inbox.purged.extend(purges)
     assert step_after(scheduler, 3 * HOUR).states == {NAME: None}
 
 
