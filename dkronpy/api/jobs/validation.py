@@ -60,6 +60,7 @@ MAX_JOB_BYTES: Final = 128_000
 """The size of a job is limited because its commit contains it twice: as the job and as the edit."""
 MIN_MEMORY_BYTES: Final = 1 << 20
 """A `mem_limit` below this is probably meant in megabytes."""
+PAST_SCHEDULE_MESSAGE: Final = "is in the past: write a future time"
 _RESTORED_BUDGET_SCALE: Final = 10
 """Releases up to 0.3.0 had no budget for rules, so a backup may have more of them than a new job."""
 _OUTDATED_RELEASES: Final = frozenset({"0.1.0", "0.2.0"})
@@ -114,7 +115,7 @@ def validate_job(
         yield from dict.fromkeys((*unreadable, *errors))  # an unknown time zone is in both
         unchanged = old is not None and _schedule_fields(old) == _schedule_fields(job)
         if not errors and not unchanged and job.dependency is None and _is_past(schedule, now):
-            yield "schedule", f"{job.schedule!r} is in the past: write a future time"
+            yield "schedule", f"{job.schedule!r} {PAST_SCHEDULE_MESSAGE}"
         yield from _reference_errors(job, calendars, channels)
         if secrets is not None and may_have_references(job):
             used = find_job_secrets(job)

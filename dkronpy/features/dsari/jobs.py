@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from dkronpy.api.jobs.validation import find_warnings, merge_patch, validate_job
+from dkronpy.api.jobs.validation import PAST_SCHEDULE_MESSAGE, find_warnings, merge_patch, validate_job
 from dkronpy.core.model import names as job_names
 from dkronpy.core.model.job import Concurrency, HashMethod, Job
 from dkronpy.core.planner.placement.targeting import JOB_GROUP_KEY
@@ -106,7 +106,7 @@ def load_job_directory(
         try:
             job = validate_job(document.value, now=now, old=old, calendars=calendars, channels=channels)
         except SpecError as error:
-            is_past = all(field == "schedule" and "is in the past" in text for field, text in error.errors)
+            is_past = all(text.endswith(PAST_SCHEDULE_MESSAGE) for _, text in error.errors)
             if is_past and old is None and document.value.get("ephemeral"):  # It has probably run and deleted itself.
                 text = "is in the past, so this ephemeral job is left out: remove it, or write a future time"
                 warnings.append(DsariProblem(_locate(document, "schedule"), text))
