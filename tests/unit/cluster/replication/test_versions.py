@@ -170,7 +170,7 @@ async def test_no_member_follows_to_a_new_version_while_one_is_absent(tmp_path, 
         members=[PeerStatus(name, StoreStage.MEMBER, etcd=EtcdState("3.5.30", quorum=True)) for name in working],
         set_warning=lambda *_: None,
     )
-    assert await EtcdMaintenance(here, None, lambda: "")._is_restart_due() is due
+    assert await EtcdMaintenance(here, None)._is_restart_due() is due
 
 
 def test_the_copy_follows_the_version_and_replaces_a_damaged_one(tmp_path):
