@@ -15,7 +15,7 @@ from dkronpy.core.model.job import Job, RetryTarget
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
 from dkronpy.core.options.checks import CheckStatus, check_status, is_check
 from dkronpy.core.planner.ancestry.parent_runs import describe_missing_data
@@ -29,6 +29,7 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
+from dkronpy.core.planner.timing.fires import next_fire
 from dkronpy.core.values.units import TimeNs
 
 MAX_ERROR_CHARS = 500
@@ -200,11 +201,21 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
     # A rerun that mends only some of the failed nodes is neither a recovery nor another failure.
     if success or not all(execution.success for execution in run.last_attempts()):
         state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
-    if success and job.ephemeral:
+    if success and job.ephemeral and not _is_fire_of_predecessor(scheduler, job, run.first):
         state = replace(state, spent=True)
         scheduler.timeline.remove(job.name)
     step.set_state(scheduler.states, job.name, state)
     remember_dependents(scheduler, run, success=success)
+
+
+def _is_fire_of_predecessor(scheduler: SchedulerState, job: Job, run: Execution) -> bool:
+    """Return whether the run is for an earlier definition, which the leader followed until it saw the edit. That may be
+    a deleted job with the same name."""
+    is_doubtful = run.fire < job.created or run.fire in scheduler.state(job.name).settled
+    if run.trigger is not Trigger.SCHEDULE or not is_doubtful:
+        return False
+    schedule = scheduler.schedule(job)
+    return schedule is None or next_fire(job, schedule, run.fire - 1) != run.fire
 
 
 def _is_newest(state: JobState, run: Execution) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 
 import msgspec
+import pytest
 
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
@@ -15,6 +16,7 @@ from dkronpy.core.planner.adoption import MAX_EXPIRIES_PER_STEP
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND
 
 NOW = 1_800_000_000_000_000_000
@@ -57,6 +59,22 @@ def test_an_ephemeral_job_stays_until_its_run_was_reported():
     (result, _) = step.results[0]
     found.inbox.archived.append(result)
     assert plan(found, NOW, 50).finished_ephemeral_jobs == found.finished_ephemeral_jobs() == ["job"]
+
+
+@pytest.mark.parametrize(
+    ("created", "settled", "is_own_fire"),
+    [(NOW + 1, (), False), (NOW - 1, (NOW,), False), (NOW + 1, (), True), (NOW - 1, (NOW,), True)],
+)
+def test_a_fire_that_a_deleted_job_got_late_does_not_finish_its_successor(created, settled, is_own_fire):
+    """The leader started the run before its watch showed the deletion, so the run is newer than the deleted job."""
+    at = format_rfc3339(NOW if is_own_fire else NOW + MINUTE)
+    job = Job("job", created, created, schedule=f"@after {at} <PT1H", executor="shell", ephemeral=True)
+    run = Execution("job", NOW, 1, "n1", ExecutionState.RUNNING, fire=NOW, spool="s", started=NOW)
+    states = {"job": JobState(adopted=created, settled=settled)}
+    snapshot = SchedulerSnapshot({"job": job}, states, (run,), {}, {}, {}, Cursor(NOW + SECOND), None)
+    found = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW + SECOND)
+    found.inbox.ended.append(ExecutionEnded(run.key, ExecutionState.SUCCESS, NOW, NOW + SECOND, 0))
+    assert plan(found, NOW + SECOND, 50).states["job"].spent is is_own_fire
 
 
 def after_deletion(spent):
