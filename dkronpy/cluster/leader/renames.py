@@ -78,7 +78,7 @@ class Renamer:
     async def _advance(self) -> None:
         for id, rename in self._mirror.renames_in(RenameStage.RECORDS).items():
             await self._commit([commit async for commit in self._record_changes(rename)])
-            await self._rename_edits(rename, only_current=True)
+            await self._rename_edits(id, only_current=True)
             await self._commit([self._update(id, replace(rename, stage=RenameStage.HISTORY))])
         if id := self._find_request():
             await self._begin(id, self._mirror.renames[id].value)
@@ -119,8 +119,11 @@ class Renamer:
                     value = record.storable if kind is keys.job else record
                     yield [Guard(key, stored.revision)], _move(key, new_key, value)
 
-    async def _rename_edits(self, rename: Rename, *, only_current: bool) -> None:
+    async def _rename_edits(self, id: str, *, only_current: bool) -> None:
         """Rewrite the revisions of the job and its dependents. The leader only needs the adopted and later ones."""
+        rename = self._mirror.renames[id].value
+        # The mirror may not show yet that the rename has ended, and that a new job has the old name.
+        is_open = guard_unchanged(self._keys.rename(id), self._mirror.renames[id])
         kind = self._keys.edit
         commits: list[_Commit] = []
         for name in (rename.old, *self._mirror.dependents.get(rename.new, ())):
@@ -130,7 +133,8 @@ class Renamer:
                 new = replace(edit, job=edit.job and rename.job(edit.job))
                 if name == rename.old or new != edit:
                     new_key = kind(rename.name(name), edit.since)
-                    commits.append(([Guard(entry.key, entry.revision)], _move(entry.key, new_key, new.storable)))
+                    guards = [is_open, Guard(entry.key, entry.revision)]
+                    commits.append((guards, _move(entry.key, new_key, new.storable)))
         await self._commit(commits)
 
     # ---- While the leader schedules.
@@ -158,7 +162,7 @@ class Renamer:
         rename = self._mirror.renames[id].value
         if rename.stage is RenameStage.ENDED:  # An attempt with an unknown outcome has succeeded.
             return
-        await self._rename_edits(rename, only_current=False)
+        await self._rename_edits(id, only_current=False)
         await self._move_executions(rename, None)
         await self._history.delete(rename.old, until=rename.at)
         # Reruns and the views of chains follow the parents that past runs name.
