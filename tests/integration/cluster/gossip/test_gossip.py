@@ -37,7 +37,7 @@ from dkronpy.cluster.gossip.context import GossipError, NameTakenError, SendPack
 from dkronpy.cluster.gossip.driver import GossipDriver
 from dkronpy.cluster.gossip.files import GossipFiles, SavedMembers
 from dkronpy.cluster.gossip.gossip import Gossip, GossipSettings
-from dkronpy.cluster.gossip.profile import LOCAL
+from dkronpy.cluster.gossip.profile import LAN, LOCAL
 from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.values.units import SECOND, parse_duration
 from tests.conftest import FULL
@@ -154,14 +154,15 @@ async def test_joining_an_address_without_a_node_fails(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("compress", [False, True])
 async def test_large_states_are_exchanged(tmp_path: Path, compress: bool) -> None:
-    profile = msgspec.structs.replace(LOCAL, compress=compress)
+    # The test measures no speed, and a busy machine may pause this process for all of the local profile's one second.
+    profile = msgspec.structs.replace(LOCAL, compress=compress, stream_timeout=LAN.stream_timeout)
     async with AsyncExitStack() as stack:
         first, second = [
             await stack.enter_async_context(our_node(tmp_path, name, profile=profile, key=bytes(16)))
             for name in ("n1", "n2")
         ]
         many = [
-            PushPullNode(f"x{number}", ip_bytes("192.0.2.1"), 1, b"\xff\x80" + bytes(300), 1, NodeState.ALIVE, VSN)
+            PushPullNode(f"x{number}", ip_bytes(HOST), 1, b"\xff\x80" + bytes(300), 1, NodeState.ALIVE, VSN)
             for number in range(300)
         ]
         first.gossip.driver.apply(lambda: first.gossip._serf.merge(PushPull(many, b"", False)))
