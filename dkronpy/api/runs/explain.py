@@ -13,6 +13,7 @@ from aiohttp.web import Request
 from dkronpy.api.base import schemas
 from dkronpy.api.base.context import ContextUser, ExplainRequest
 from dkronpy.api.base.describe import STRING
+from dkronpy.api.base.job_json import is_spent
 from dkronpy.api.base.parameters import Deferred, ExistingJob
 from dkronpy.api.base.query import FalseByDefault, InQuery, QueryTime, integer
 from dkronpy.api.base.routing import ContextResource, route
@@ -278,7 +279,7 @@ class _FireExplainer(ContextUser):
         fit = candidates.for_job(job)
         if (pause := self._context.shown_pause) is not None and pause.is_active:
             return _will_not_run(f"because {explain_pause(pause)}", "Resume scheduling before that time to let it run.")
-        if job.ephemeral and state.spent:
+        if is_spent(self._mirror, job):
             return _will_not_run("because the job is ephemeral: it has succeeded, and is about to be deleted")
         if (excluded := self._context.exclusions.find(job, fire)) is not None:
             until = self._show(excluded.until)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import operator
-import os
 import sqlite3
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -14,12 +13,12 @@ import msgspec
 
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryFullError
 from dkronpy.storage.history.text import contains_any_case
+from dkronpy.util.disk_space import is_low_on_space
 
 log = logging.getLogger(__name__)
 
 _WAL_SIZE_LIMIT_BYTES = 64 << 20
 """The write-ahead log shrinks to this size after a long read has made it grow."""
-_LOW_SPACE_BYTES = 16 << 20
 _DISK_FULL_CODES = frozenset({sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE})
 _CORRUPTION_CODES = frozenset({sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_CORRUPT})
 
@@ -48,8 +47,7 @@ def commit_batch(connection: sqlite3.Connection, path: Path, batch: Sequence[Con
     try:
         # SQLite only reuses the write-ahead log once it is large. On a nearly full disk, it would take the store's last
         # room before that, and then not even a deletion could be written.
-        disk = os.statvfs(path)
-        if disk.f_bavail * disk.f_frsize < _LOW_SPACE_BYTES:
+        if is_low_on_space(path):
             connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
     except (OSError, sqlite3.Error) as error:  # The outcomes stand.
         log.debug("the history %s can't be checkpointed: %s", path, error)

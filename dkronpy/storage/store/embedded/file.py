@@ -13,8 +13,6 @@ from dkronpy.storage.store.contract import StoreError, StoreFullError, StoreUnav
 
 WAL_SIZE_LIMIT_BYTES = 16 << 20
 """The write-ahead log is cut back to this size after a burst."""
-LOW_SPACE_BYTES = 16 << 20
-"""With less free space than this, the write-ahead log is kept from growing."""
 BUSY_TIMEOUT_SECONDS = 5.0
 """How long to wait for another program's lock on the file."""
 
@@ -136,10 +134,3 @@ def is_full(error: Exception, path: Path) -> bool:
     except OSError as refused:
         return refused.errno in _NO_SPACE_ERRNOS
     return False
-
-
-def is_low_on_space(path: Path) -> bool:
-    """Return whether the disk is nearly full, which takes a microsecond. Raises OSError if the file was removed. That
-    is intended, because SQLite would keep writing to a file that nobody can open again."""
-    disk = os.statvfs(path)
-    return disk.f_bavail * disk.f_frsize < LOW_SPACE_BYTES

@@ -24,8 +24,9 @@ from typing import TypeVar
 
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Guard, Operation, Page, Put, Store, StoreEntry, StoreEvent, StoreOptions
-from dkronpy.storage.store.embedded.file import is_full, is_low_on_space, open_file, result_code, to_store_error
+from dkronpy.storage.store.embedded.file import is_full, open_file, result_code, to_store_error
 from dkronpy.storage.store.watches import ChangeFeed
+from dkronpy.util.disk_space import is_low_on_space
 
 log = logging.getLogger(__name__)
 

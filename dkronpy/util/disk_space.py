@@ -1,0 +1,16 @@
+"""Tells when a disk is too full for SQLite's write-ahead log to grow."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final
+
+_LOW_SPACE_BYTES: Final = 16 << 20
+
+
+def is_low_on_space(path: Path) -> bool:
+    """Return whether the disk is nearly full, which takes a microsecond. Raises OSError if the file was removed. That
+    is intended, because SQLite would keep writing to a file that nobody can open again."""
+    disk = os.statvfs(path)
+    return disk.f_bavail * disk.f_frsize < _LOW_SPACE_BYTES
