@@ -16,9 +16,9 @@ from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Epoch
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror
-from dkronpy.storage.catalog.rollback import StoreRollback
 from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.storage.store.contract import Delete, Guard, Put, Store, StoreError, split_into_commits
+from dkronpy.storage.store.contract import Guard, Put, Store, StoreError, split_into_commits
+from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 
@@ -202,24 +202,15 @@ async def raise_epoch_above(
 # track of those in flight.
 
 
-def find_pending_rollback(mirror: Mirror) -> StoreRollback | None:
-    """Return what a restored store has lost, unless a leader has written it back or has continued without it."""
-    commit = 0 if mirror.cursor is None else mirror.cursor.value.commit
-    return mirror.rollback if mirror.rollback is not None and mirror.rollback.stored_commit == commit else None
-
-
 async def write_back_runs(store: Store, keys: Keys, mirror: Mirror, epoch: Versioned[Epoch]) -> None:
     """Restore the runs that the mirror, this server's in-memory copy, had before the store was rolled back. Return once
     the mirror shows them. Raises StoreError, which is a conflict if another server leads."""
-    if (rollback := find_pending_rollback(mirror)) is not None:
-        deletes = [Delete(key) for key in rollback.finished]
-        records = rollback.records_to_write(keys, mirror)
-        puts = [Put(key, encode(record)) for key, record in records.items() if keys.split(key)[1] in mirror.jobs]
-        guards = [Guard(keys.epoch(), epoch.revision)]
-        for batch in split_into_commits([*deletes, *puts]):
-            await store.commit(guards, batch)
-        # The cursor comes last. If this ends halfway, the next leader writes everything again.
-        await mirror.wait_for_revision(await store.commit(guards, [Put(keys.cursor(), encode(rollback.cursor))]))
-        outcome = f"{len(puts)} current runs were written back, {len(deletes)} finished ones removed"
-        log.warning("the store was restored to an older state: %s", outcome)
-    mirror.rollback = None
+    if (rollback := mirror.rollback) is None:
+        return
+    repairs = [operation async for operations in cooperatively(rollback.plan_repairs()) for operation in operations]
+    guards = [Guard(keys.epoch(), epoch.revision)]
+    for batch in split_into_commits(repairs):
+        await store.commit(guards, batch)
+    # The cursor comes last. If this ends halfway, the next leader writes the rest.
+    await mirror.wait_for_revision(await store.commit(guards, [Put(keys.cursor(), encode(rollback.cursor))]))
+    log.warning("the store was restored to an older state: %d records were brought up to date", len(repairs))

@@ -165,7 +165,7 @@ class Leadership:
         After a restore of the store, a server that remembers the lost runs skips the election, because a newly started
         server could win it and repeat those runs. The last leader remembers the most, so it claims first."""
         has_led_last = self._last_own_epoch == self._highest_epoch
-        if claims.find_pending_rollback(self._mirror) and (has_led_last or not self._policy.is_lease_fresh(now)):
+        if self._mirror.rollback is not None and (has_led_last or not self._policy.is_lease_fresh(now)):
             return True
         return self._policy.is_claim_due(now, election)
 

@@ -10,12 +10,10 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import AsyncExitStack, contextmanager
 from typing import Final, TypeVar
 
-import msgspec
-
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog import rollback
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
+from dkronpy.storage.catalog.rollback import StoreRollback
 from dkronpy.storage.catalog.tables import MirrorTables, RecordChange, decode_record
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.collector import ChangeCollector
@@ -55,8 +53,9 @@ class Mirror(MirrorTables):
         """The number of full reloads after an interrupted watch. Each time, listeners may have missed edits of jobs."""
         self.numbering = 0
         """This rises whenever revisions may have changed their meaning: with each reload, and with `renumber`."""
-        self.rollback: rollback.StoreRollback | None = None
-        """What the store lost when it was restored to an older state, until a leader has written it back."""
+        self.rollback: StoreRollback | None = None
+        """What the store lost when it was restored to an older state, until a leader has written it back or has
+        continued without it."""
         self._emptied = False
         self._progress = ""
         """What a load that goes well is busy with, as a message for users."""
@@ -241,30 +240,11 @@ class Mirror(MirrorTables):
 
     def _detect_rollback(self, entries: Mapping[str, StoreEntry]) -> None:
         """Remember what the store has lost, if it was restored to an older state."""
-        if self.cursor is None:
-            return
-        keys = self.keys
-        current: dict[str, rollback.RecoverableRecord] = {}
-        current |= {keys.run(*id): run.value for id, run in self.run_records.items()}
-        current |= {keys.trigger(*id): trigger.value for id, trigger in self.triggers.items()}
-        for name, backfill in self.backfills.items():
-            state = entries.get(keys.state(name))
-            known = self.states.get(name)
-            if state is not None and known is not None:
-                old = decode_record(keys.state, state.key, state.value)
-                if old.backfill != known.value.backfill:
-                    current[keys.backfill(name)] = backfill.value
-                    current[state.key] = msgspec.structs.replace(old, backfill=known.value.backfill)
-        for name, notable in self.notable_states.items():
-            if notable.early is not None and (state := entries.get(keys.state(name))) is not None:
-                stored = current.get(state.key) or decode_record(keys.state, state.key, state.value)
-                current[state.key] = msgspec.structs.replace(stored, early=notable.early)
-        entry = entries.get(keys.cursor())
-        cursor = None if entry is None else decode_record(keys.cursor, entry.key, entry.value)
-        lost = rollback.detect_rollback(
-            keys, self.cursor.value, cursor, current, entries, self.last_change, self.unadopted
-        )
-        self.rollback = lost or self.rollback
+        entry = entries.get(self.keys.cursor())
+        commit = 0 if entry is None else decode_record(self.keys.cursor, entry.key, entry.value).commit
+        if self.cursor is not None and commit < self.cursor.value.commit:  # The cursor counts the leaders' commits.
+            self.rollback = self.rollback or StoreRollback(self, self.cursor.value, self.last_change)
+            self.rollback.stored_commit = commit
 
     def _apply(self, events: Sequence[StoreEvent | StoreEntry]) -> None:
         if events and self.loaded.is_set():  # Until then, records with older revisions are missing.
@@ -277,6 +257,8 @@ class Mirror(MirrorTables):
         changes = [change for event in events for change in self._apply_event(event)]
         if events:
             self.last_change = time.time_ns()
+        if self.rollback is not None and self.cursor and self.cursor.value.commit > self.rollback.stored_commit:
+            self.rollback = None
         if changes:
             changed = {change.kind for change in changes}
             if "calendars" in changed:
