@@ -119,6 +119,7 @@ class JobBackup:
                 since=since.get(name),
                 keep_shadow=name in self._keep_shadow,
                 dependents=dependents[name],
+                restoring=True,
             )
 
         for names in self._batches:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
-from operator import attrgetter
 from typing import Any, Final, cast
 
 import msgspec
@@ -37,7 +36,7 @@ from dkronpy.core.options.shell import SHELL_DESCRIPTION, find_lookalike_char, f
 from dkronpy.core.planner.dkron_compat import amend_dkron_job, lowercase_keys
 from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.planner.timing.exclusions import blackout_spans
-from dkronpy.core.planner.timing.fires import cached_next_fire, compile_schedule
+from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.schedule.mistakes import find_schedule_mistakes
@@ -50,7 +49,7 @@ from dkronpy.core.values.units import TimeNs, parse_bytes
 from dkronpy.storage.catalog.job_names import renamed_job_hint
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, inherit_shadow
+from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, describe_past_schedule, inherit_shadow
 from dkronpy.storage.catalog.writing import JobError
 
 # ---- Turns users' input into jobs that can be stored. Beyond the model's checks, this checks schedules, tags,
@@ -60,14 +59,12 @@ MAX_JOB_BYTES: Final = 128_000
 """The size of a job is limited because its commit contains it twice: as the job and as the edit."""
 MIN_MEMORY_BYTES: Final = 1 << 20
 """A `mem_limit` below this is probably meant in megabytes."""
-PAST_SCHEDULE_MESSAGE: Final = "is in the past: write a future time"
 _RESTORED_BUDGET_SCALE: Final = 10
 """Releases up to 0.3.0 had no budget for rules, so a backup may have more of them than a new job."""
 _OUTDATED_RELEASES: Final = frozenset({"0.1.0", "0.2.0"})
 """The releases that would ignore the field `shadow` and the newer options of executors, and run the job anyway."""
 _PLAIN_CHARACTERS: Final[dict[str, str]] = {**dict.fromkeys("“”„‘‚", "quotes"), "–": "hyphens", "—": "hyphens"}
 _KnownNames = Container[str] | None
-_schedule_fields: Final = attrgetter("schedule", "schedules", "timezone")
 
 
 def validate_job(
@@ -111,11 +108,10 @@ def validate_job(
         if too_slow := find_budget_errors(job, old, restoring=restoring):
             yield from too_slow
             return
-        schedule, errors = validate_timing(job)
+        _, errors = validate_timing(job)
         yield from dict.fromkeys((*unreadable, *errors))  # an unknown time zone is in both
-        unchanged = old is not None and _schedule_fields(old) == _schedule_fields(job)
-        if not errors and not unchanged and job.dependency is None and _is_past(schedule, now):
-            yield "schedule", f"{job.schedule!r} {PAST_SCHEDULE_MESSAGE}"
+        if not errors and (problem := describe_past_schedule(job, old, now)):
+            yield "schedule", problem
         yield from _reference_errors(job, calendars, channels)
         if secrets is not None and may_have_references(job):
             used = find_job_secrets(job)
@@ -366,12 +362,6 @@ def merge_patch(target: Any, patch: Any) -> Any:
         else:
             result[key] = merge_patch(result.get(key), value)
     return result
-
-
-def _is_past(schedule: Schedule, now: TimeNs) -> bool:
-    """Whether the last fire of the schedule has passed, including the grace period of `@after`."""
-    last = schedule.next(0) if cached_next_fire(schedule, now) is None else None
-    return last is not None and last + (schedule.grace or 0) <= now
 
 
 # ---- What requests with many jobs have in common: their size, and the order in which jobs are written.

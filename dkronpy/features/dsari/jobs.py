@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from dkronpy.api.jobs.validation import PAST_SCHEDULE_MESSAGE, find_warnings, merge_patch, validate_job
+from dkronpy.api.jobs.validation import find_warnings, merge_patch, validate_job
 from dkronpy.core.model import names as job_names
 from dkronpy.core.model.job import Concurrency, HashMethod, Job
 from dkronpy.core.planner.placement.targeting import JOB_GROUP_KEY
@@ -21,6 +21,7 @@ from dkronpy.features.dsari.config import DsariConfig, DsariJob, parse_config
 from dkronpy.features.dsari.config_files import MergedConfig, read_config_files
 from dkronpy.features.dsari.rules import RuleTranslation, translate_rule
 from dkronpy.features.dsari.values import DsariConfigError, DsariProblem
+from dkronpy.storage.catalog.writers.jobs import describe_past_schedule
 
 # ---- Job names.
 
@@ -104,14 +105,17 @@ def load_job_directory(
     for document in converted:
         old = known.get(document.name)
         try:
-            job = validate_job(document.value, now=now, old=old, calendars=calendars, channels=channels)
+            # A time in the past is checked below, because it is not always an error.
+            job = validate_job(document.value, now=0, old=old, calendars=calendars, channels=channels)
         except SpecError as error:
-            is_past = all(text.endswith(PAST_SCHEDULE_MESSAGE) for _, text in error.errors)
-            if is_past and old is None and document.value.get("ephemeral"):  # It has probably run and deleted itself.
+            problems += [DsariProblem(_locate(document, field), text) for field, text in error.errors]
+            continue
+        if past := describe_past_schedule(job, old, now):
+            if old is None and job.ephemeral:  # It has probably run, and was then deleted.
                 text = "is in the past, so this ephemeral job is left out: remove it, or write a future time"
                 warnings.append(DsariProblem(_locate(document, "schedule"), text))
             else:
-                problems += [DsariProblem(_locate(document, field), text) for field, text in error.errors]
+                problems.append(DsariProblem(_locate(document, "schedule"), past))
         else:
             jobs[job.name] = msgspec.structs.replace(job, source=source)
             warnings += [DsariProblem(_locate(document, field), text) for field, text in find_warnings(job)]

@@ -146,3 +146,16 @@ def test_a_fire_that_may_be_late_for_ever_waits_for_its_node_until_a_time_that_c
     world.drained.clear()
     world.advance(SECOND)
     assert world.starts == 1
+
+
+@pytest.mark.parametrize("changes_leader", [False, True])
+@pytest.mark.parametrize("exists", [False, True])
+def test_a_time_that_has_only_passed_on_the_leaders_clock_fires_late(exists: bool, changes_leader: bool) -> None:
+    world = OneTimeWorld(replace(ONCE, name="tick", schedule="@every 1s", ephemeral=False), *[AGAIN] * exists)
+    world.advance(3 * SECOND)
+    world.writes_ahead = -2500 * MILLISECOND
+    world.put(ONCE)
+    if changes_leader:
+        world.take_lead()
+    world.advance(10 * SECOND)
+    assert ([name for name, *_ in world.nodes["n1"].starts].count("once"), world.to_delete[:1]) == (1, ["once"])

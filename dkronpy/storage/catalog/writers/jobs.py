@@ -7,6 +7,7 @@ import contextlib
 import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 
 import msgspec
 
@@ -19,6 +20,9 @@ from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.planner.state.rename import RenameStage
+from dkronpy.core.planner.timing.backlog import first_fire_between
+from dkronpy.core.planner.timing.fires import cached_next_fire, readable_schedule
+from dkronpy.core.schedule.icalendar import is_slow_to_compile
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.cascade import Cascade, plan_cascade
@@ -46,6 +50,7 @@ _MAX_PARTS_OF_DELETION = 15
 """A generous limit for the guards and operations that delete a job and the records with its name."""
 _EPHEMERAL_AUTHOR = "ephemeral"
 _RENAME_STAGES = tuple(RenameStage)
+_schedule_fields = attrgetter("schedule", "schedules", "timezone")
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,22 +78,32 @@ class JobRecordWriter(Writer):
         since: TimeNs | None = None,
         keep_shadow: bool = False,
         dependents: int = 0,
+        restoring: bool = False,
         check: Callable[[Job | None], object] = lambda _: None,
     ) -> JobWriteResult:
         """Create or replace a job. With `run`, also request a run. `state` has counters from a backup. `since`
         backdates a new job, so that it is due from that time on. `check` gets the replaced job and may raise an error.
         With `keep_shadow`, the job inherits `shadow` from the replaced job. A new job doesn't fire before the
-        caller has also written that many `dependents` of it.
+        caller has also written that many `dependents` of it. Only when `restoring` may the schedule be in the past.
 
         A job that was loaded from a directory can only be replaced from that directory, or with `take`. Raises
-        ParentNotFoundError, JobError (the parents form a loop), OwnedByDirectoryError or EditConflictError."""
+        ParentNotFoundError, OwnedByDirectoryError, EditConflictError or another JobError."""
 
         def make(old: Job | None) -> Job:
             check(old)
             return inherit_shadow(job, old) if keep_shadow else job
 
         return await self._write(
-            job.name, make, by=by, expect=expect, run=run, state=state, take=take, backdate=since, dependents=dependents
+            job.name,
+            make,
+            by=by,
+            expect=expect,
+            run=run,
+            state=state,
+            take=take,
+            backdate=since,
+            dependents=dependents,
+            restoring=restoring,
         )
 
     async def change(
@@ -116,6 +131,7 @@ class JobRecordWriter(Writer):
         take: bool = False,
         backdate: TimeNs | None = None,
         dependents: int = 0,
+        restoring: bool = False,
     ) -> JobWriteResult:
         keys = self._keys
         while True:
@@ -145,6 +161,8 @@ class JobRecordWriter(Writer):
                 # Edits are ordered by their time, so this edit must follow the previous one even if a clock was ahead.
                 since = max(now, previous_edit + 1)
             job = msgspec.structs.replace(job, since=since, created=since if old is None else old.created)
+            if not restoring:
+                self._check_fires_again(job, old)
             guards += self._check_parents(job)
             operations: list[Operation] = []
             has_no_state = old is None and name not in self._mirror.states
@@ -191,6 +209,13 @@ class JobRecordWriter(Writer):
         self._check_not_renaming(old.name, RenameStage.RECORDS)
         for hooks in self._hooks:
             hooks.check_edit(self._mirror, old, new)
+
+    def _check_fires_again(self, job: Job, old: Job | None) -> None:
+        """Refuse a new schedule that would never fire. Its time may have passed since the job was validated."""
+        # Only the validation searches slow rules, because a batch of them would block the event loop here.
+        is_slow = is_slow_to_compile([job.schedule, *(entry.schedule for entry in job.schedules)])
+        if not is_slow and (problem := describe_past_schedule(job, old, job.since)):
+            raise writing.JobError("schedule", problem)
 
     def _audit_write(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
         detail = ""
@@ -355,6 +380,20 @@ class JobRecordWriter(Writer):
             raise error
         names = [ancestor.name for ancestor in ancestors_of(self._mirror, job)]
         return [guard_unchanged(self._keys.job(name), self._mirror.jobs[name]) for name in names]
+
+
+def describe_past_schedule(job: Job, old: Job | None, now: TimeNs) -> str:
+    """Return the problem if the schedule differs from that of `old`, and its last fire has passed, or else ""."""
+    if old is not None and _schedule_fields(old) == _schedule_fields(job):
+        return ""
+    schedule = readable_schedule(job)
+    if schedule is None or cached_next_fire(schedule, now) is not None or (fire := schedule.next(0)) is None:
+        return ""
+    # The leader only applies the grace period of `@after` to a new job. An edit may keep the time that the job has.
+    may_be_late = old is None or first_fire_between(old, fire - 1, fire + 1) is not None
+    if may_be_late and now < fire + (schedule.grace or 0):
+        return ""
+    return f"{job.schedule!r} is in the past: write a future time"
 
 
 def inherit_shadow(job: Job, old: Job | None) -> Job:

@@ -1,0 +1,71 @@
+"""A job whose only fire would never come is refused, instead of being stored and never run."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from aiohttp.test_utils import TestClient
+
+from dkronpy.core.values.times import format_rfc3339
+from tests.integration.api.conftest import NOW, SECOND, create, job, problem
+from tests.integration.api.jobs.test_apply import applied
+from tests.support.agents.api_node import ApiNode
+
+SOON = f"@at {format_rfc3339(NOW + SECOND)}"
+LATER = f"@at {format_rfc3339(NOW + 60 * SECOND)}"
+
+
+@pytest.fixture
+def _slow_writes(node: ApiNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a second pass between the validation of a job and its write."""
+    put = node.catalog.jobs.put
+
+    async def put_later(*args: Any, **options: Any) -> Any:
+        node.now = NOW + SECOND
+        return await put(*args, **options)
+
+    monkeypatch.setattr(node.catalog.jobs, "put", put_later)
+
+
+@pytest.mark.usefixtures("_slow_writes")
+@pytest.mark.parametrize("schedule", [SOON, f"@after {format_rfc3339(NOW)} <PT1S"])
+async def test_a_time_that_passes_before_the_write_is_refused(node: ApiNode, api: TestClient, schedule: str) -> None:
+    response = await api.post("/v1/jobs", json=job(schedule=schedule))
+    assert "is in the past" in await problem(response, 400, "schedule")
+    assert (node.now, node.mirror.jobs) == (NOW + SECOND, {})
+
+
+@pytest.mark.usefixtures("_slow_writes")
+async def test_apply_reports_a_time_that_passes_before_the_write(node: ApiNode, api: TestClient) -> None:
+    rows = await applied(api, job("soon", schedule=SOON), job("later", schedule=LATER))
+    assert {row["name"]: row["action"] for row in rows} == {"soon": "refused", "later": "created"}
+    assert any("is in the past" in row.get("problem", "") for row in rows)
+    assert node.mirror.jobs.keys() == {"later"}
+
+
+@pytest.mark.parametrize("method", ["PUT", "PATCH"])
+async def test_a_time_before_the_previous_edit_is_refused(node: ApiNode, api: TestClient, method: str) -> None:
+    node.now = NOW + SECOND  # The clock of another server is ahead.
+    await create(api, schedule=LATER)
+    node.now = NOW
+    response = await api.request(method, "/v1/jobs/job1", json=job(schedule=SOON))
+    assert "is in the past" in await problem(response, 400, "schedule")
+
+
+async def test_only_a_new_job_can_start_late(api: TestClient) -> None:
+    def after(seconds: int, hours: int) -> str:
+        return f"@after {format_rfc3339(NOW - seconds * SECOND)} <PT{hours}H"
+
+    await create(api, schedule=after(20, 1))
+    assert (await api.patch("/v1/jobs/job1", json={"schedule": after(20, 2)})).status == 200
+    response = await api.patch("/v1/jobs/job1", json={"schedule": after(10, 2)})
+    assert "is in the past" in await problem(response, 400, "schedule")
+
+
+async def test_a_job_whose_time_has_passed_can_be_edited_and_restored(node: ApiNode, api: TestClient) -> None:
+    await create(api, schedule=SOON)
+    node.now = NOW + 2 * SECOND
+    assert (await api.patch("/v1/jobs/job1", json={"owner": "ann"})).status == 200
+    assert (await api.post("/v1/restore", json=[job("restored", schedule=SOON)])).status == 200
+    assert node.mirror.jobs.keys() == {"job1", "restored"}
