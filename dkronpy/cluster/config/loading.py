@@ -150,8 +150,11 @@ def _printable_values(raw: dict[str, RawSetting], diagnostics: ConfigDiagnostics
     """Yield the values that have no control characters, and report the others: such characters would garble a log."""
     for name, item in raw.items():
         parts = [item.value] if isinstance(item.value, str) else item.value
-        if SETTING_KEYS[name].kind in (ValueKind.TEXT, ValueKind.LINES):
+        if SETTING_KEYS[name].kind is ValueKind.TEXT:
             parts = re.split(r"[\r\n\t]", str(item.value))
+        elif SETTING_KEYS[name].kind is ValueKind.LINES:
+            # A command may need a control character, such as a delimiter. But no job can have NUL or invalid UTF-8.
+            parts = re.findall(r"[\0\ud800-\udfff]", "".join(parts))
         unprintable = next((character for part in parts for character in part if not character.isprintable()), None)
         if unprintable is None:
             yield name, item

@@ -633,6 +633,17 @@ def test_what_a_node_allows(tmp_path):
         assert error_of(option) == Mentions(f"{option.partition('=')[0]}: … {message}")
 
 
+@pytest.mark.parametrize("character", ["\0", "\udcff"], ids=["NUL", "not UTF-8"])
+def test_an_allowed_command_that_no_job_can_have_is_refused(character):
+    error = error_of("--allow-commands=true", f"--allow-commands=cat a{character}")
+    assert error == Mentions(f"--allow-commands: … unprintable … {character!a}")
+
+
+@pytest.mark.parametrize("command", ["cut -d '\x01'\t-f 2", "echo '\x1b[1mdone'", "cat a\xa0b", "echo a\u200db"])
+def test_an_allowed_command_may_have_other_unprintable_characters(command):
+    assert settings(f"--allow-commands={command}").allow_commands == (command,)
+
+
 @pytest.mark.parametrize("host", ["127.0.0.1", "127.8.8.8", "localhost", "[::1]"])
 def test_loopback_needs_no_secret(host):
     assert settings("--server", "--http-addr", f"{host}:1", "--bind-addr", f"{host}:2").bind_port == 2
