@@ -243,6 +243,8 @@ class ExecutionManager(ExecutionListener):
         output = execution.output
         if error and not (quiet and output.size):
             output.add_note(error)
+        elif state is not ExecutionState.SUCCESS:
+            output.cut_off()
         output.close()
         if output.is_held and not self._reserve_for_output(output.size):
             output.spill()

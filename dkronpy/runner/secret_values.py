@@ -66,6 +66,13 @@ class SecretMask:
         self._masked_prefix = max(position - end, 0)
         return b"".join(parts)
 
+    def cut_off(self) -> bytes:
+        """Return what is held back from an output that breaks off, but hide it if it is a secret's beginning."""
+        is_too_short = len(self._pending) < MIN_MASKED_CHARS
+        replacement = b"" if self._masked_prefix else _REPLACEMENT_BYTES
+        rest = self.feed(b"", last=True)
+        return rest if is_too_short else replacement
+
     def mask_text(self, text: str) -> str:
         """Return a whole text without the secrets."""
         return self._narrow_to(text).feed(text.encode(errors="replace"), last=True).decode(errors="replace")
@@ -112,6 +119,28 @@ class SecretMask:
                 start = data.find(needle[:1], start + 1, first)
             first = start if start >= 0 else first
         return first
+
+
+class _ResumedMask(SecretMask):
+    """Continues for a dead runner, which may have read the beginning of a secret. It leaves out the rest."""
+
+    _has_begun = False
+
+    def feed(self, data: bytes, *, last: bool = False) -> bytes:
+        if data and not self._has_begun:
+            self._has_begun = True
+            self._pending = self._find_lost_beginning(data)
+            self._masked_prefix = len(self._pending)
+        return super().feed(data, last=last)
+
+    def _find_lost_beginning(self, data: bytes) -> bytes:
+        """Return the beginning of a secret that `data` continues, or nothing."""
+        for needle in self._needles:
+            start = 0
+            while 0 < (start := needle.find(data[:MIN_MASKED_CHARS], start + 1)) <= len(needle) - MIN_MASKED_CHARS:
+                if needle.startswith(data[: len(needle) - start], start):
+                    return needle[:start]
+        return b""
 
 
 class HideAllMask(SecretMask):
@@ -239,7 +268,7 @@ def restore_mask(ciphertext: bytes, key: str | None) -> SecretMask | None:
     if key is None:
         return None
     try:
-        return SecretMask((*msgspec.json.decode(_xor_keystream(ciphertext, key), type=list[str]), key))
+        return _ResumedMask((*msgspec.json.decode(_xor_keystream(ciphertext, key), type=list[str]), key))
     except (msgspec.DecodeError, UnicodeDecodeError):
         return None
 

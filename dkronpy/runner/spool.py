@@ -225,9 +225,9 @@ class SpoolOutput:
             limit -= self._move(pipe, limit)
         return True
 
-    def append(self, data: bytes, *, last: bool = False) -> None:
-        """Write output of the job. With `last`, also flush the bytes that the mask held back as a possible secret."""
-        self._write(data if self.mask is None else self.mask.feed(data, last=last))
+    def append(self, data: bytes) -> None:
+        """Write output of the job."""
+        self._write(data if self.mask is None else self.mask.feed(data))
 
     def _write(self, data: bytes) -> None:
         if not data:
@@ -252,9 +252,14 @@ class SpoolOutput:
             self.size += written
             view = view[written:]
 
+    def cut_off(self) -> None:
+        """End the job's output at a point that the job has not chosen, which may be in the middle of a secret."""
+        if self.mask is not None:
+            self._write(self.mask.cut_off())
+
     def add_note(self, text: str) -> None:
         """Add a line from dkron itself."""
-        self.append(b"", last=True)
+        self.cut_off()
         self._write((b"" if self._at_line_start else b"\n") + format_note(text))
 
     def sha256(self) -> str:
@@ -267,7 +272,7 @@ class SpoolOutput:
 
     def close(self) -> None:
         if self.mask is not None:
-            self.append(b"", last=True)
+            self._write(self.mask.feed(b"", last=True))
         self.close_segment()
         if self.copy is not None:
             self.copy.close()

@@ -437,6 +437,7 @@ class ProcessSupervisor:
         if execution.stopping is not None:
             self._children = {pid: other for pid, other in self._children.items() if other is not execution}
         if execution.pipe >= 0:
+            execution.output.cut_off()
             self._readers.remove(execution.pipe)
             self._discarding_done.clear()
             self._discarded_pipes.add(execution.pipe)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import hashlib
 import os
@@ -16,6 +17,7 @@ from aiohttp import web
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.execution import ExecutionState
 from tests.integration.runner.conftest import Agent, fifo, release
+from tests.support.outside.raw_server import raw_server, stall
 
 SECRET = "hunter2,B=\"'x"
 DIGEST = hashlib.sha256(SECRET.encode()).hexdigest()
@@ -172,3 +174,44 @@ async def test_a_placeholder_without_a_value_is_never_used_as_it_is(agent: Agent
     ended = await agent.run("echo $A", env="A={{secret: db}}")
     assert (ended.state, ended.started) == (ExecutionState.FAILED, None)
     assert "db" in ended.error
+
+
+@pytest.mark.parametrize("ending", ["kill", "timeout", "disconnect"])
+async def test_a_response_that_breaks_off_in_a_secret_shows_no_part_of_it(agent: Agent, ending: str):
+    answer = b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\npw=" + SECRET[:-1].encode()
+    hang_up = asyncio.Event()
+
+    async def wait(*_: object) -> None:
+        await hang_up.wait()
+
+    async with raw_server(answer, wait if ending == "disconnect" else stall) as server:
+        timeout = "2s" if ending == "timeout" else "1m"
+        key = await start(agent, executor="http", method="GET", url=f"http://{server.address}/", timeout=timeout)
+        await agent.until(lambda: agent.heard(OutputGrew, key))
+        hang_up.set()
+        if ending == "kill":
+            assert await agent.runner.kill(key)
+        ended = await agent.end(key)
+    assert ended.tail.startswith(b"pw=***\ndkron: ")
+    assert holders(agent) == []
+
+
+@pytest.mark.parametrize("ending", ["sleep 60", "kill -9 $$", "exit 137", "sleep 5 &"])
+async def test_a_command_that_ends_early_in_a_secret_shows_no_part_of_it(agent: Agent, ending: str):
+    key = await start(agent, f'printf pw=%.9s "$A"; {ending}', env="A={{secret: db}}", timeout="2s")
+    assert (await agent.end(key)).tail.splitlines()[0] == b"pw=***"
+    assert holders(agent) == []
+
+
+async def test_a_successful_command_keeps_an_ending_that_only_resembles_a_secret(agent: Agent):
+    assert (await agent.end(await start(agent, "printf hunter"))).tail == b"hunter"
+
+
+async def test_the_next_runner_hides_the_rest_of_a_secret_that_the_dead_one_had_begun_to_read(agent: Agent):
+    command = f'printf pw=%.3s "$A"; read wait < {fifo(agent)}; echo "${{A#???}}."'
+    key = await start(agent, command, env="""{"A": "{{secret: db}}"}""")
+    await agent.until(lambda: agent.heard(OutputGrew, key))
+    await agent.kill_runner()
+    await agent.connect()
+    release(agent)
+    assert (await agent.end(key)).tail.splitlines()[0] == b"pw=."

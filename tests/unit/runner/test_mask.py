@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.runner.secret_values import SecretMask
+from dkronpy.runner.secret_values import SecretMask, encrypt_secrets, restore_mask
 
 KEY = "-----BEGIN KEY-----\nMIIEowIBAAKCAQEA\n  fa17\n}\n-----END KEY-----\n"
 
@@ -34,6 +34,25 @@ def masked(output: bytes, *secrets: str, at_once: int = 1) -> bytes:
 )
 def test_secrets_are_masked(output: str, shown: str, at_once: int) -> None:
     assert masked(output.encode(), "hunter2", "Köln", KEY, at_once=at_once).decode() == shown
+
+
+@pytest.mark.parametrize(
+    ("output", "shown"),
+    [(b"a hun", b"a hun"), (b"a hunt", b"a ***"), (b"a hunter2-an", b"a ***"), (b"a hunt.", b"a hunt.")],
+)
+def test_output_that_breaks_off_hides_the_beginning_of_a_secret(output: bytes, shown: bytes) -> None:
+    mask = SecretMask(["hunter2", "er2-and-more"])
+    assert mask.feed(output) + mask.cut_off() + mask.feed(b"", last=True) == shown
+
+
+@pytest.mark.parametrize(
+    ("pieces", "shown"),
+    [([b"ter2 hunter2 ter2"], b" *** ter2"), ([b"", b"nt", b"er2."], b"."), ([b"nt", b"h ter2"], b"nth ter2")],
+)
+def test_a_restored_mask_leaves_out_the_rest_of_a_secret(pieces: list[bytes], shown: bytes) -> None:
+    mask = restore_mask(*encrypt_secrets(["hunter2"]))
+    assert mask is not None
+    assert b"".join(map(mask.feed, pieces)) + mask.feed(b"", last=True) == shown
 
 
 def test_the_longer_of_two_secrets_is_masked_whole() -> None:
