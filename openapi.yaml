@@ -5994,8 +5994,8 @@ components:
           maxProperties: 100
           nullable: true
           description: The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings.
-        ephemeral: {type: boolean, nullable: true, description: Deletes the job after its first success. The setting `retention-ephemeral`
-            says how long its history stays.}
+        ephemeral: {type: boolean, nullable: true, description: 'Deletes the job after its first success. The setting `retention-ephemeral`
+            says how long its history stays. A job that has dependents or comes from a directory stays, but fires no more.'}
         starts_at: {type: string, format: date-time, nullable: true, description: The earliest time at which the schedule fires.}
         expires_at: {type: string, format: date-time, nullable: true, description: The latest time at which the schedule fires. A date needs
             a time of day.}
@@ -6225,8 +6225,8 @@ components:
           maxProperties: 100
           nullable: true
           description: The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings.
-        ephemeral: {type: boolean, nullable: true, description: Deletes the job after its first success. The setting `retention-ephemeral`
-            says how long its history stays.}
+        ephemeral: {type: boolean, nullable: true, description: 'Deletes the job after its first success. The setting `retention-ephemeral`
+            says how long its history stays. A job that has dependents or comes from a directory stays, but fires no more.'}
         starts_at: {type: string, format: date-time, nullable: true, description: The earliest time at which the schedule fires.}
         expires_at: {type: string, format: date-time, nullable: true, description: The latest time at which the schedule fires. A date needs
             a time of day.}

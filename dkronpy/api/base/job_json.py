@@ -17,7 +17,7 @@ from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors
-from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
+from dkronpy.storage.catalog.job_names import is_spent, state_of, unfinished_executions
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.util.buffers import trimmed
@@ -29,11 +29,6 @@ _MAX_CACHED_LISTS: Final = 16
 """For how many sets of roles the array of all jobs is cached."""
 _SEARCHED_OPTIONS: Final = ("command", "script", "env_file", "url")
 NEVER: Final = 1 << 63
-
-
-def is_spent(mirror: Mirror, job: Job) -> bool:
-    """Whether an ephemeral job has succeeded, and so fires no more. It still exists if it has dependents."""
-    return job.ephemeral and state_of(mirror, job.name).spent
 
 
 class ExtraFields(NamedTuple):

@@ -14,7 +14,7 @@ from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject
-from dkronpy.api.base.job_json import JobJsonCache, is_spent
+from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.parameters import ExistingJob, InBody, validate_count
 from dkronpy.api.base.query import FalseByDefault, JobNames, QueryTime, integer, with_default
 from dkronpy.api.base.responses import FieldErrorSchema, invalid
@@ -38,7 +38,7 @@ from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import SpecError, Text, parse_document
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs, format_duration
-from dkronpy.storage.catalog.job_names import find_job, state_of
+from dkronpy.storage.catalog.job_names import find_job, is_spent, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.threads import DaemonThreadPool
 from dkronpy.util.time_slices import cooperatively

@@ -13,7 +13,6 @@ from aiohttp.web import Request
 from dkronpy.api.base import schemas
 from dkronpy.api.base.context import ContextUser, ExplainRequest
 from dkronpy.api.base.describe import STRING
-from dkronpy.api.base.job_json import is_spent
 from dkronpy.api.base.parameters import Deferred, ExistingJob
 from dkronpy.api.base.query import FalseByDefault, InQuery, QueryTime, integer
 from dkronpy.api.base.routing import ContextResource, route
@@ -46,7 +45,7 @@ from dkronpy.core.schedule.wording import TimeFormatter, zone_time_formatter
 from dkronpy.core.schedule.zones import Zone, get_zone
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs, format_duration
-from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.job_names import is_spent, state_of
 from dkronpy.storage.history.contract import ExecutionQuery
 
 MAX_NEARBY_FIRES: Final = 20
@@ -280,7 +279,7 @@ class _FireExplainer(ContextUser):
         if (pause := self._context.shown_pause) is not None and pause.is_active:
             return _will_not_run(f"because {explain_pause(pause)}", "Resume scheduling before that time to let it run.")
         if is_spent(self._mirror, job):
-            return _will_not_run("because the job is ephemeral: it has succeeded, and is about to be deleted")
+            return _will_not_run("because the job is ephemeral: it has succeeded, and fires no more")
         if (excluded := self._context.exclusions.find(job, fire)) is not None:
             until = self._show(excluded.until)
             return _will_not_run(f"because {excluded.description} excludes all times until {until}")

@@ -99,6 +99,11 @@ def state_of(mirror: Mirror, name: str) -> JobState:
     return state.value
 
 
+def is_spent(mirror: Mirror, job: Job) -> bool:
+    """Whether an ephemeral job has succeeded, and so fires no more. It stays if it has dependents or a `source`."""
+    return job.ephemeral and state_of(mirror, job.name).spent
+
+
 def is_of_deleted_job(mirror: Mirror, execution: Execution) -> bool:
     """Return whether the execution belongs to a deleted job whose name is in use again."""
     until = deleted_until(mirror, execution.job)

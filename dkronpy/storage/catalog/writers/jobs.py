@@ -26,7 +26,7 @@ from dkronpy.core.schedule.icalendar import is_slow_to_compile
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.cascade import Cascade, plan_cascade
-from dkronpy.storage.catalog.job_names import ancestors_of, renamed_job_hint, state_of
+from dkronpy.storage.catalog.job_names import ancestors_of, is_spent, renamed_job_hint, state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
@@ -212,6 +212,10 @@ class JobRecordWriter(Writer):
 
     def _check_fires_again(self, job: Job, old: Job | None) -> None:
         """Refuse a new schedule that would never fire. Its time may have passed since the job was validated."""
+        if old is not None and _schedule_fields(old) != _schedule_fields(job) and is_spent(self._mirror, job):
+            fix = "use another name, delete the job first, or set ephemeral to false"
+            problem = f"the ephemeral job {job.name!r} has succeeded, so its new schedule would never fire: {fix}"
+            raise writing.RecordExistsError("schedule", problem)
         # Only the validation searches slow rules, because a batch of them would block the event loop here.
         is_slow = is_slow_to_compile([job.schedule, *(entry.schedule for entry in job.schedules)])
         if not is_slow and (problem := describe_past_schedule(job, old, job.since)):
