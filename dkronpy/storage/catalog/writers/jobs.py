@@ -5,8 +5,9 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import starmap
 from operator import attrgetter
 
 import msgspec
@@ -295,11 +296,17 @@ class JobRecordWriter(Writer):
 
     async def delete_ephemeral(self, created: Mapping[str, TimeNs]) -> dict[str, writing.JobError]:
         """Delete ephemeral jobs in few commits, and return the errors of those that can't be deleted. `created` has the
-        time of each job's creation, so that a later job of the same name stays."""
-        await self.delete_independent(created, by=_EPHEMERAL_AUTHOR)
+        time of each job's creation, so that a later job of the same name stays. So does a job whose flag an edit has
+        removed in the meantime."""
+
+        def find(name: str) -> Versioned[Job] | None:
+            current = self._find_created(name, created[name])
+            return current if current is not None and current.value.ephemeral else None
+
+        await self._delete_jointly(map(find, created), _EPHEMERAL_AUTHOR)
         refusals: dict[str, writing.JobError] = {}
-        for name, time in created.items():
-            while name not in refusals and (current := self._find_created(name, time)) is not None:
+        for name in created:
+            while name not in refusals and (current := find(name)) is not None:
                 try:
                     await self.delete(name, by=_EPHEMERAL_AUTHOR, expect=current.revision)
                 except (writing.EditConflictError, writing.JobNotFoundError):
@@ -310,21 +317,24 @@ class JobRecordWriter(Writer):
 
     async def delete_independent(self, created: Mapping[str, TimeNs], *, by: str) -> None:
         """Try once to delete, in few commits, those jobs that concern no other records. Use `delete` for the rest."""
-        commits = self._plan_joint_deletions(created, await self._guard_dependencies(), by)
+        await self._delete_jointly(starmap(self._find_created, created.items()), by)
+
+    async def _delete_jointly(self, jobs: Iterable[Versioned[Job] | None], by: str) -> None:
+        commits = self._plan_joint_deletions(jobs, await self._guard_dependencies(), by)
         await run_for_each(commits, lambda commit: self._commit(*commit), MAX_BACKGROUND_REQUESTS)
 
     def _plan_joint_deletions(
-        self, created: Mapping[str, TimeNs], dependency_guard: Guard, by: str
+        self, jobs: Iterable[Versioned[Job] | None], dependency_guard: Guard, by: str
     ) -> Iterator[tuple[list[Guard], list[Operation]]]:
         """Yield independent commits that delete those jobs which concern no other records."""
         guards = [dependency_guard]
         operations: list[Operation] = []
-        for name, time in created.items():
+        for current in jobs:
             if len(guards) + len(operations) + _MAX_PARTS_OF_DELETION > self._store.max_parts:
                 yield guards, operations
                 guards = [dependency_guard]
                 operations = []
-            if (current := self._find_created(name, time)) is None or current.value.source:
+            if current is None or current.value.source:
                 continue
             with contextlib.suppress(writing.JobError):  # `delete` reports it.
                 own_guards, own_operations, cascade = self._plan_deletion(current, by)

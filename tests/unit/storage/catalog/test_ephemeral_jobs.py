@@ -11,12 +11,14 @@ from dkronpy.storage.store.contract import MAX_BACKGROUND_REQUESTS
 from tests.support.storage.memory_store import MemoryData
 from tests.unit.storage.catalog.server import JOB, NOW, server
 
+EPHEMERAL = replace(JOB, ephemeral=True)
+
 
 async def test_many_jobs_are_deleted_and_purged_in_few_commits() -> None:
     async with server(data := MemoryData()) as (_, mirror, jobs):
         names = [f"job{number}" for number in range(30)]
         for name in names:
-            await jobs.put(replace(JOB, name=name), by="me")
+            await jobs.put(replace(EPHEMERAL, name=name), by="me")
         before = data.revision
         assert await jobs.delete_ephemeral(dict.fromkeys(names, NOW)) == {}
         assert not mirror.jobs
@@ -29,8 +31,8 @@ async def test_many_jobs_are_deleted_and_purged_in_few_commits() -> None:
 async def test_a_parent_and_a_later_job_of_the_same_name_stay() -> None:
     async with server(MemoryData()) as (_, mirror, jobs):
         for name in ("parent", "later", "done"):
-            await jobs.put(replace(JOB, name=name), by="me")
-        await jobs.put(replace(JOB, name="child", parent_job="parent"), by="me")
+            await jobs.put(replace(EPHEMERAL, name=name), by="me")
+        await jobs.put(replace(EPHEMERAL, name="child", parent_job="parent"), by="me")
         refusals = await jobs.delete_ephemeral({"parent": NOW, "later": NOW - 1, "done": NOW, "gone": NOW})
         assert {name: type(error) for name, error in refusals.items()} == {"parent": HasDependentsError}
         assert mirror.jobs.keys() == {"parent", "child", "later"}
@@ -39,18 +41,26 @@ async def test_a_parent_and_a_later_job_of_the_same_name_stay() -> None:
 async def test_a_job_that_another_server_has_just_changed_does_not_keep_the_others() -> None:
     async with server(data := MemoryData()) as (store, mirror, jobs), server(data) as (_, other_mirror, other):
         for name in ("changed", "done"):
-            await jobs.put(replace(JOB, name=name), by="me")
+            await jobs.put(replace(EPHEMERAL, name=name), by="me")
         await other_mirror.wait_for_revision(mirror.revision)
         commit = store.commit
 
         async def after_an_edit(guards, operations) -> int:
             store.commit = commit
-            await other.put(replace(JOB, name="changed", owner="you"), by="you")
+            await other.put(replace(EPHEMERAL, name="changed", owner="you"), by="you")
             return await commit(guards, operations)
 
         store.commit = after_an_edit
         assert await jobs.delete_ephemeral({"changed": NOW, "done": NOW}) == {}
         assert not mirror.jobs
+
+
+async def test_a_job_that_is_no_longer_ephemeral_stays() -> None:
+    async with server(MemoryData()) as (_, mirror, jobs):
+        await jobs.put(EPHEMERAL, by="me")
+        await jobs.put(JOB, by="me")
+        assert await jobs.delete_ephemeral({JOB.name: NOW}) == {}
+        assert JOB.name in mirror.jobs
 
 
 class Overlaps:
@@ -73,7 +83,7 @@ async def test_deleting_and_purging_overlap_a_limited_number_of_requests() -> No
     async with server(data := MemoryData()) as (store, mirror, jobs):
         names = [f"job{number}" for number in range(250)]
         for name in names:
-            await jobs.put(replace(JOB, name=name), by="me")
+            await jobs.put(replace(EPHEMERAL, name=name), by="me")
         store.commit, store.list = Overlaps(store.commit), Overlaps(store.list)
         assert await jobs.delete_ephemeral(dict.fromkeys(names, NOW)) == {}
         await jobs.purge(dict.fromkeys(names, NOW + 1))
