@@ -77,6 +77,14 @@ class Visibility:
         return None if self.unlimited else frozenset(self.jobs)
 
     @property
+    def names_or_deleted(self) -> frozenset[str] | None:
+        """Like `names`, with all deleted jobs that still have a history. Check their runs with `allows_run`."""
+        if (names := self.names) is None:
+            return None
+        mirror = self._mirror
+        return names.union(name for name in (*mirror.notable_states, *mirror.unadopted) if name not in mirror.jobs)
+
+    @property
     def outages(self) -> Set[str]:
         """The names of the visible jobs that have failed and not worked since."""
         return self._mirror.outages if self.unlimited else self._mirror.outages & self.jobs.keys()

@@ -39,6 +39,7 @@ from dkronpy.api.base.schemas import ExecutionSchema, decode_output, describe_ex
 from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.old_clients import is_client_before_0_3
 from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.times import format_rfc3339
@@ -216,7 +217,10 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         """The execution with this id, whatever its job.
 
         409: Several jobs have an execution with this id. The error names them."""
-        matches = await self._executions.find(id, jobs=self._visibility_of(request).names)
+        found = await self._executions.find(id, jobs=self._visibility_of(request).names_or_deleted)
+        matches = [
+            one for one in found if await allows_run(self._context, request, Permission.VIEW, one.job, one.group)
+        ]
         if not matches:
             raise responses.no_execution(id)
         if len(jobs := sorted({execution.job for execution in matches})) > 1:
@@ -289,14 +293,21 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         """Return a page of executions. With `started`, and unless the request names states, list only what Dkron
         would: executions that have started."""
         started = started and not filters.status
+        since = filters.since()
+        visibility = self._visibility_of(request)
+        deleted = None
+        if job is not None and not visibility.sees(job):
+            deleted = await _find_last_definition(self._context, job)
+        if deleted is not None:  # The earlier runs belong to another job of this name.
+            since = max(since or 0, deleted.created)
         # Histories have indexes for the query's conditions, but must test each execution against the criteria.
         query = ExecutionQuery(
             job=job,
-            jobs=self._select_jobs(request, job, filters),
+            jobs=self._select_jobs(request, job, deleted, filters),
             group=filters.run_id or filters.group() or None,
             states=_STARTED_STATES if started else filters.status or None,
             node=filters.node or None,
-            since=filters.since(),
+            since=since,
             until=filters.until(),
         )
         criteria = SearchCriteria(
@@ -316,17 +327,24 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         if cursor is not None:
             headers["X-Next-Cursor"] = cursor
         tail = output_tail(filters.output_limit, filters.limit)
-        items = await describe_with_output(self._context, request, executions, tail, filters.last_line)
+        shown = deleted is not None and visibility.access.allows(Permission.OUTPUT, deleted.name, deleted)
+        items = await describe_with_output(self._context, request, executions, tail, filters.last_line, shown=shown)
         return responses.respond(request, list(map(_with_start, items)) if started else items, headers=headers)
 
-    def _select_jobs(self, request: Request, job: str | None, filters: _ExecutionFilters) -> frozenset[str] | None:
+    def _select_jobs(
+        self, request: Request, job: str | None, deleted: Job | None, filters: _ExecutionFilters
+    ) -> frozenset[str] | None:
         """Return the jobs whose runs the caller may see, perhaps with their output, and that have the tags in the
-        query; None if these are all. If `job` is given, only that one matters."""
+        query; None if these are all. If `job` is given, only that one matters. It may have been `deleted`, as an
+        ephemeral job is after its run."""
         visibility = self._visibility_of(request)
         if job is None:
             jobs = visibility.names_with_output if filters.output else visibility.names
-        else:  # It may have been deleted, as an ephemeral job is after its run.
-            is_allowed = visibility.allows(Permission.OUTPUT if filters.output else Permission.VIEW, job)
+        else:
+            permission = Permission.OUTPUT if filters.output else Permission.VIEW
+            is_allowed = (
+                visibility.access.allows(permission, job, deleted) if deleted else visibility.allows(permission, job)
+            )
             jobs = None if is_allowed else frozenset[str]()
         if tags := dict(filters.tags):
             tagged = {name for name, stored in visibility.jobs.items() if tags.items() <= stored.value.tags.items()}
@@ -339,12 +357,18 @@ async def allows_run(
 ) -> bool:
     """Runs outlive their job. Roles that select jobs by owner or metadata then go by the last definition of the job
     that had this name when the run began."""
-    allowed = context.visibility(request).allows(permission, name)
-    if allowed or name in context.services.mirror.jobs:
-        return allowed
+    if context.visibility(request).allows(permission, name):
+        return True
+    deleted = await _find_last_definition(context, name, group)
+    return deleted is not None and caller(request).access.allows(permission, name, deleted)
+
+
+async def _find_last_definition(context: ApiContext, name: str, group: int = MAX_RUN_ID) -> Job | None:
+    """Return the last definition of the deleted job that had this name when a run began. None if the name is in use."""
+    if name in context.services.mirror.jobs:
+        return None
     edits = await context.services.catalog.jobs.list_edits(name)
-    definitions = [edit.job for edit in edits if edit.job is not None and edit.job.created <= group]
-    return bool(definitions) and caller(request).access.allows(permission, name, definitions[-1])
+    return next((edit.job for edit in reversed(edits) if edit.job is not None and edit.job.created <= group), None)
 
 
 async def require_execution(context: ApiContext, request: Request, job: str, id: str) -> Execution:

@@ -267,8 +267,14 @@ async def test_only_its_owners_read_the_result_of_a_finished_ephemeral_job(share
     for person, output in ((owner, "answer"), (guest, "")):
         _, _, result = await answered(person, f"jobs/call/runs/{execution.group}?last_line=true")
         assert (result["success"], result["executions"][0]["last_line"]) == (True, output)
-        _, _, result = await answered(person, f"jobs/call/executions/{execution.id}")
-        assert result["output"] == output
+        for path in (f"jobs/call/executions/{execution.id}", f"executions/{execution.id}"):
+            _, _, result = await answered(person, path)
+            assert result["output"] == output
+        _, _, results = await answered(person, "executions?job=call")
+        assert [(result["id"], result["output"]) for result in results] == [(execution.id, output)]
+        _, _, results = await answered(person, "executions?job=call&output=answer")
+        assert len(results) == bool(output)
+    assert (await answered(mine, "executions?job=call"))[2] == []
     async with owner.get(f"/v1/jobs/call/executions/{execution.id}/output") as response:
         assert await response.text() == "answer"
     async with guest.get(f"/v1/jobs/call/executions/{execution.id}/output") as response:
@@ -277,6 +283,7 @@ async def test_only_its_owners_read_the_result_of_a_finished_ephemeral_job(share
         for path in (f"runs/{hidden.group}", f"executions/{hidden.id}", f"executions/{hidden.id}/output"):
             status, _, body = await answered(person, f"jobs/call/{path}")
             assert (status, body["detail"]) == (404, "there is no job 'call'")
+        assert (await answered(person, f"executions/{hidden.id}"))[0] == 404
 
 
 async def test_a_team_lists_the_runs_of_its_deleted_job(shared: SignedIn, mine: Person) -> None:
