@@ -12,6 +12,7 @@ from aiohttp.typedefs import Handler
 
 from dkronpy.api.auth.callers import Authenticator, audit_refusal
 from dkronpy.api.auth.origin import OriginGuard
+from dkronpy.api.base import idempotency
 from dkronpy.api.base.access import ANONYMOUS_CALLER, CALLER, caller, check_access, required_permission, requires
 from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.context import ApiHooks, Services
@@ -96,7 +97,7 @@ class ApiMiddleware:
                     if self._mirror.hash_ids and request.match_info.get("job") in self._mirror.hash_ids:
                         _use_current_name(request, self._mirror)
                     if sender is not ANONYMOUS_CALLER:
-                        check_access(request, permission, self._mirror)
+                        check_access(request, permission, self._mirror, may_repeat=idempotency.HEADER in headers)
                     if request.method not in SAFE_METHODS:
                         for check in self._write_checks:
                             check(request)

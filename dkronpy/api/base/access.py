@@ -19,7 +19,7 @@ from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.chains import get_job_definition
-from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.job_names import find_new_name, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
@@ -72,8 +72,9 @@ def required_permission(request: web.Request) -> Permission:
     return getattr(request.match_info.handler, "permission", Permission.ADMIN)
 
 
-def check_access(request: web.Request, permission: Permission, mirror: Mirror) -> None:
-    """Raise HttpError 403 if the caller lacks the permission, or 404 if they may not see the job in the path."""
+def check_access(request: web.Request, permission: Permission, mirror: Mirror, *, may_repeat: bool = False) -> None:
+    """Raise HttpError 403 if the caller lacks the permission, or 404 if they may not see the job in the path. With
+    `may_repeat`, a route that answers repeated requests also accepts the former name of the caller's job."""
     access = caller(request).access
     requested = request.match_info.get("job", "")
     name, job = subject_of_roles(mirror, requested)
@@ -85,6 +86,10 @@ def check_access(request: web.Request, permission: Permission, mirror: Mirror) -
         return
     if job is None and ("execution" in request.match_info or route_pattern(request) == RUN_PATH):
         return  # the handler checks the last definition of the deleted job, with `allows_run`
+    if job is None and may_repeat and getattr(request.match_info.handler, "is_idempotent", False):
+        new_name = find_new_name(mirror, name)
+        if new_name and access.allows(permission, *subject_of_roles(mirror, new_name)):
+            return  # `make_idempotent` checks again before it carries out a new request
     if not access.allows(Permission.VIEW, name, job):
         if request.method == "PUT" and permission is Permission.EDIT:
             return  # the handler answers as for a new job that the caller may not create

@@ -10,15 +10,18 @@ from typing import Final
 
 from aiohttp.typedefs import Handler
 from aiohttp.web import Request, Response, StreamResponse
+from msgspec.structs import replace
 
-from dkronpy.api.base.access import author_of, required_permission
+from dkronpy.api.base.access import author_of, check_access, required_permission
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import STRING, HttpHeader
 from dkronpy.api.base.requests import read_body
-from dkronpy.api.base.responses import HttpError, invalid
+from dkronpy.api.base.responses import HttpError, invalid, retry_later
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.records import IdempotentRequest
+from dkronpy.core.model.records import IdempotencyRecord, IdempotentRequest
+from dkronpy.core.planner.state.rename import RenameStage, follow_renames
 from dkronpy.core.values.fields import SpecError
+from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.storage.catalog.writing import CURRENT_KEYED_REQUEST, JobError, KeyedRequest
 
 HEADER: Final = "Idempotency-Key"
@@ -47,6 +50,7 @@ def make_idempotent(
     async def handle(request: Request) -> StreamResponse:
         keyed = await _digest_request(request)
         if (record := await records.find(keyed.id)) is None:
+            check_access(request, required_permission(request), context.services.mirror)
             token = CURRENT_KEYED_REQUEST.set(keyed)
             try:
                 return await handler(request)
@@ -58,13 +62,31 @@ def make_idempotent(
         if record.digest != keyed.digest:
             message = "was used for another request: send a new key, or the same method, URL and body"
             raise HttpError(422, f"{HEADER} {message}", [(HEADER, message)])
-        response = replay(request, record.deed)
+        response = replay(request, _follow_renames(context, request, record))
         if not isinstance(response, Response):
             response = await response
         response.headers["Idempotent-Replayed"] = "true"
         return response
 
-    return lambda request: handle(request) if HEADER in request.headers else handler(request)
+    def choose(request: Request) -> Awaitable[StreamResponse]:
+        return handle(request) if HEADER in request.headers else handler(request)
+
+    vars(choose)["is_idempotent"] = True
+    return choose
+
+
+def _follow_renames(context: ApiContext, request: Request, record: IdempotencyRecord) -> IdempotentRequest:
+    """Return a request's effect with the name that its job has now. Raises HttpError 410 and 503."""
+    mirror = context.services.mirror
+    former = record.deed.job
+    name = follow_renames(mirror.past_renames, former, record.at)
+    if name not in mirror.jobs:  # The clocks may disagree about whether the request or a rename came first.
+        name = find_new_name(mirror, former) or former
+    if name != former and not context.visibility(request).allows(required_permission(request), name):
+        raise result_gone(f"job {former!r}")
+    if any(rename.involves(name) for rename in mirror.renames_in(RenameStage.RECORDS).values()):
+        raise retry_later("the job is being renamed")
+    return replace(record.deed, job=name)
 
 
 def result_gone(what: str) -> HttpError:

@@ -38,7 +38,7 @@ from dkronpy.core.planner.dkron_compat import lowercase_keys
 from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.fields import SpecError, check_name
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog.job_names import find_new_name, state_of
+from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.jobs import JobWriteResult, parent_errors
 from dkronpy.util.time_slices import cooperatively
@@ -229,7 +229,7 @@ class JobRoutes(ContextResource, tag="jobs"):
 
     def _replayed_job(self, request: Request, replayed: IdempotentRequest) -> Versioned[Job]:
         """Return the job that a repeated request has written or triggered. Raises HttpError 410 if it is gone."""
-        stored = self._visibility_of(request).get_job(find_new_name(self._mirror, replayed.job) or replayed.job)
+        stored = self._visibility_of(request).get_job(replayed.job)
         if stored is None:
             raise result_gone(f"job {replayed.job!r}")
         return stored

@@ -68,6 +68,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
         if (trigger := self._mirror.triggers.get((name, group))) is not None:
             return respond(request, self._describe(request, name, group, trigger.value.origin))
         if (run := await self._reader.read_run(name, group)) is None or run.origin is None:
+            self._context.check_not_moving(group, name)
             raise result_gone("its run")
         return respond(request, self._describe(request, name, group, run.origin))
 

@@ -11,10 +11,11 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.client import AsyncClient, Unavailable
 from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.catalog.writers import idempotency
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.integration.api.runs.test_backfills import at, ready
-from tests.support.agents.api_node import ApiNode, api_node
+from tests.support.agents.api_node import NODE, ApiNode, api_node
 from tests.support.agents.signed_in import SignedIn
 from tests.support.storage.memory_store import Fault, MemoryData, MemoryStore
 
@@ -107,6 +108,42 @@ async def test_a_repetition_follows_a_rename(node: ApiNode, api: TestClient, pat
     (status_again, _, second), repeated = await sent(api, "POST", path, body)
     assert (status_again, second.get("name"), second.get("run"), repeated) == (status, "job2", first.get("run"), True)
     assert [*node.mirror.jobs] == ["job2"]
+
+
+@pytest.mark.parametrize("reuses_name", [False, True])
+@pytest.mark.parametrize(("action", "body"), [("backfill", {"from": at(0), "to": at(5)}), ("links", {}), ("rerun", {})])
+async def test_a_repetition_finds_its_result_after_a_rename(
+    node: ApiNode, api: TestClient, action: str, body: Any, reuses_name: bool
+) -> None:
+    await ready(node, api)
+    await node.finish(Execution("job1", NOW - SECOND, 1, NODE, ExecutionState.FAILED, fire=NOW - SECOND, epoch=1))
+    (status, _, first), _ = await sent(api, "POST", f"/v1/jobs/job1/{action}", body)
+    await api.post("/v1/jobs/job1/rename", json={"name": "job2"})
+    if reuses_name:
+        await create(api)
+    revision = node.mirror.revision
+    (status_again, _, second), repeated = await sent(api, "POST", f"/v1/jobs/job1/{action}", body)
+    assert (status_again, repeated, node.mirror.revision) == (status, True, revision)
+    assert second.get("backfill", second)["job_name"] == "job2"
+    assert [second.get(key) for key in ("id", "run", "fires")] == [first.get(key) for key in ("id", "run", "fires")]
+
+
+@pytest.mark.parametrize(("scope", "status"), [({"owners": ["bob"]}, 201), ({"jobs": ["job1"]}, 410)])
+async def test_a_team_repeats_a_request_if_it_still_has_the_renamed_job(
+    signed_in: SignedIn, scope: dict[str, Any], status: int
+) -> None:
+    await signed_in.role("team", level="editor", **scope)
+    bob = await signed_in.token("bob", "team")
+    await signed_in.job("job1", owner="bob")
+    assert (await bob.post("/v1/jobs/job1/links", headers=KEY)).status == 201
+    run = await (await bob.post(RUN, headers={"Idempotency-Key": "run"})).json()
+    assert (await signed_in.admin.post("/v1/jobs/job1/rename", json={"name": "job2"})).status == 200
+    async with bob.post("/v1/jobs/job1/links", headers=KEY) as response:
+        assert (response.status, "job2" in await response.text()) == (status, status == 201)
+    async with bob.post(RUN, headers={"Idempotency-Key": "run"}) as response:
+        assert (await response.json()).get("run") == (run["run"] if status == 201 else None)
+    await problem(await bob.post(RUN, headers={"Idempotency-Key": "new"}), 404)
+    assert [*signed_in.node.mirror.triggers] == [("job2", run["run"]["group"])]
 
 
 @pytest.mark.parametrize("key", ["", "k" * 256, "schlüssel"])
