@@ -2,26 +2,48 @@
 
 from __future__ import annotations
 
+import math
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import sanitize
-from dkronpy.client import ClientError
+from dkronpy.client import ClientError, NotFound
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
 
 
 def list_unfinished(context: CommandContext, job: str) -> list[Execution]:
-    """Return the job's unfinished executions, newest first. Ending them in this order starts none that waits."""
-    return [*context.client.executions(job, {"status": "queued,dispatched,running", "output_size_limit": "0"})]
+    """Return the unfinished executions of a job, which may have been deleted, in the order in which to end them."""
+    query = {"status": "queued,dispatched,running", "output_size_limit": "0"}
+    try:
+        return _sort_for_ending(context.client.executions(job, query))
+    except NotFound:
+        if running := _list_running(context, job):
+            return running
+        raise
+
+
+def _list_running(context: CommandContext, job: str) -> list[Execution]:
+    return _sort_for_ending(each for each in context.client.busy() if each["job_name"] == job)
+
+
+def _sort_for_ending(executions: Iterable[Execution]) -> list[Execution]:
+    """Put the latest start first, so that the end of one execution makes room for none that waits. A call that waits
+    for its host counts as started, and may be the retry of an older run."""
+
+    def start_time(execution: Execution) -> float:
+        started = execution.get("started_at")
+        return datetime.fromisoformat(started).timestamp() if started else math.inf
+
+    return sorted(executions, key=start_time, reverse=True)
 
 
 def note_deleted(context: CommandContext, job: str) -> None:
-    running = _fetch(context, job, context.client.busy)
-    _note_continuing(context, job, [each for each in running if each["job_name"] == job])
+    _note_continuing(context, job, _fetch(context, job, lambda: _list_running(context, job)))
 
 
 def note_disabled(context: CommandContext, job: str) -> None:

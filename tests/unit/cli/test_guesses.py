@@ -78,6 +78,32 @@ def test_job_kill_goes_on_after_an_execution_that_has_just_ended(dkron: Dkron, s
     assert dkron("job", "kill", "a").code == 3
 
 
+def test_job_kill_ends_the_calls_that_wait_for_a_host_before_the_one_in_flight(dkron: Dkron, server: FakeServer):
+    starts = {"3-1-n1": "2026-11-21T11:00:00Z", "2-2-n1": "2026-11-21T11:00:00.5Z", "1-2-n1": None}
+    executions = [{"id": id, "trigger": "manual", "started_at": at} for id, at in starts.items()]
+    server.on("GET", "/v1/jobs/a/executions", executions)
+    for execution in executions:
+        server.on("POST", f"/v1/jobs/a/executions/{execution['id']}/kill", execution)
+    assert re.findall(r"Killing (.*)\.", dkron("job", "kill", "a").out) == ["1-2-n1", "2-2-n1", "3-1-n1"]
+
+
+def test_job_kill_ends_the_executions_of_a_deleted_job(dkron: Dkron, server: FakeServer) -> None:
+    running = [
+        {"id": f"{second}-1-n1", "job_name": job, "trigger": "manual", "started_at": f"2026-11-21T11:00:0{second}Z"}
+        for second, job in enumerate("aba")
+    ]
+    server.on("GET", "/v1/busy", running)
+    for execution in running:
+        server.on("POST", f"/v1/jobs/a/executions/{execution['id']}/kill", execution)
+    server.on("DELETE", "/v1/jobs/a", make_job("a", running=2))
+    for job in "ac":
+        server.on("GET", f"/v1/jobs/{job}/executions", problem(404, "there is no job"))
+    assert re.findall("execution kill a (.*)", dkron("job", "delete", "a").err) == ["2-1-n1", "0-1-n1"]
+    assert dkron("job", "kill", "a").out == "Killing 2-1-n1.\nKilling 0-1-n1.\n"
+    unknown = dkron("job", "kill", "c")
+    assert (unknown.code, "there is no job" in unknown.err) == (3, True)
+
+
 @pytest.mark.parametrize(
     "line",
     [
