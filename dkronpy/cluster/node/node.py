@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
@@ -75,6 +76,8 @@ class Node:
         self._reporter = ExecutionReporter(self._send, lambda: self._send_to_leader is not None, lambda: self._client)
         self._executions = self._reporter.executions  # The reporter never replaces this dictionary.
         self._dispatches = DispatchQueue(name, self._reporter, self._has_lease, now, trigger_dir)
+        self._kills: list[tuple[float, messages.ExecutionKey, bool]] = []
+        """The start time, key and `force` of each kill that has just arrived."""
         self._runner_lost = asyncio.Event()
         self._runner_error = ""
         self.deaths = RecentRunnerDeaths(monotonic)
@@ -273,8 +276,9 @@ class Node:
                         self._dispatches.add(dispatch, self._limits())
             case messages.KillExecution(key, force):
                 if not self._dispatches.kill_if_waiting(key) and key in self._executions:
-                    task = asyncio.get_running_loop().create_task(self._client.kill(key, force=force))
-                    task.add_done_callback(_log_failure)
+                    if not self._kills:
+                        asyncio.get_running_loop().call_soon(self._send_kills)
+                    self._kills.append((self._executions[key].started or math.inf, key, force))
             case messages.OutputStored(key, offset):
                 self._reporter.on_output_stored(key, offset)
             case messages.ResultsStored(keys):
@@ -283,6 +287,13 @@ class Node:
                 self._migration_requests.receive(message)
             case Attach():
                 raise ValueError("call attach() to start a session")
+
+    def _send_kills(self) -> None:
+        """Kill the latest start first. Otherwise the end of a call would let one that waits for its host begin."""
+        for _, key, force in sorted(self._kills, reverse=True):
+            task = asyncio.get_running_loop().create_task(self._client.kill(key, force=force))
+            task.add_done_callback(_log_failure)
+        self._kills.clear()
 
 
 def _log_failure(task: asyncio.Task[bool]) -> None:

@@ -26,6 +26,7 @@ from dkronpy.core.model.nodes.messages import (
     DispatchBatch,
     DispatchRejected,
     ExecutionEnded,
+    ExecutionStarted,
     ExecutionStatus,
     Inventory,
     KillExecution,
@@ -38,6 +39,7 @@ from dkronpy.core.model.nodes.messages import (
 )
 from dkronpy.core.model.runs.execution import RECALLED_ERROR, ExecutionState
 from dkronpy.core.options.options import PluginDescription
+from tests.support.outside.raw_server import raw_server, stall
 from tests.support.waiting import eventually
 
 
@@ -345,6 +347,26 @@ async def test_a_node_without_a_runner_says_so_in_a_new_session(node: Node, tmp_
     obstacle.rmdir()
     inventory, _ = await next_inventory(ended)
     assert (inventory.fault, node.fault) == ("", None)
+
+
+async def test_kills_that_arrive_together_let_no_waiting_call_begin(node: Node, clock: Clock, monkeypatch) -> None:
+    messages: list[ToLeader] = []
+    node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
+    node.receive(LeaseGrant(clock.now))
+    killed = []
+    kill = node._client.kill
+    monkeypatch.setattr(node._client, "kill", lambda key, force: killed.append(key) or kill(key, force=force))
+    async with raw_server(b"", stall) as server:
+        config = {"method": "POST", "url": f"http://{server.address}/", "maxCallsPerHost": "1"}
+        calls = tuple(Dispatch("job", group, 1, "n1", "http", config) for group in (2, 3, 1))
+        node.receive(DispatchBatch(node.spool, calls))
+        await received(messages, ExecutionStarted, 3)
+        await eventually(lambda: server.heard)
+        for key in sorted(call.key for call in calls):
+            node.receive(KillExecution(key))
+        await received(messages, ExecutionEnded, 3)
+    assert killed == [call.key for call in reversed(calls)]
+    assert len(server.heard) == 1
 
 
 async def test_a_kill_ends_an_execution_in_the_queue_or_on_its_way_to_the_runner(node: Node, clock: Clock) -> None:
