@@ -23,6 +23,7 @@ from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailability
 from dkronpy.features.whatif.forecast.fire_series import Effect
+from dkronpy.storage.catalog.job_names import is_spent
 from dkronpy.util.time_slices import cooperatively
 
 
@@ -59,7 +60,7 @@ class NodeImpactRoutes(ContextResource, tag="cluster"):
         lacking = defaultdict[Effect, list[tuple[int, str, Job]]](list)
         async for stored in cooperatively(await self._context.compiled_jobs(request)):
             job = stored.value
-            if not (job.disabled or job.shadow):
+            if not (job.disabled or job.shadow or is_spent(self._mirror, job)):
                 for shortage in fleet.shortages(job, job):
                     lacking[shortage.effect].append((self._context.job_json.next_fire(stored) or NEVER, job.name, job))
 

@@ -36,7 +36,7 @@ from dkronpy.features.whatif.timeline.bars import lay_out_bars, merge_periods
 from dkronpy.features.whatif.timeline.overlaps import find_future_overlaps, find_overlap_periods
 from dkronpy.features.whatif.timeline.rescheduling import reschedule
 from dkronpy.features.whatif.timeline.tracks import FireForecast, RunInterval, TimelineBuilder, Track, TrackKind
-from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.job_names import is_spent, state_of
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.util.time_slices import TimeSlicer, cooperatively
 from dkronpy.util.work import IncrementalWork
@@ -180,6 +180,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         return TimelineBuilder(
             jobs=await self._context.compiled_definitions(request),
             state=lambda name: state_of(self._mirror, name),
+            is_spent=lambda job: is_spent(self._mirror, job),
             exclusions=self._context.exclusions,
             candidates=candidates_of(self._services),
             group_slots={name: stored.value.max for name, stored in self._mirror.concurrency_groups.items()},

@@ -36,6 +36,7 @@ from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailabil
 from dkronpy.features.whatif.forecast.comparison import BusyMinute, ChangedRuns, Scenario, ScenarioComparison
 from dkronpy.features.whatif.forecast.fire_series import Effect, EffectExample
 from dkronpy.features.whatif.model import WhatIfRequest
+from dkronpy.storage.catalog.job_names import is_spent
 from dkronpy.util.time_slices import TimeSlicer, cooperatively
 from dkronpy.util.work import IncrementalWork
 
@@ -247,10 +248,13 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
         checked, _ = await validate_jobs(context, visibility, spec.jobs, calendars)
         current = await context.compiled_definitions(request)
-        if new_names := {plan.former_name: name for name, plan in checked.items() if plan.former_name}:
+        new_names = {plan.former_name: name for name, plan in checked.items() if plan.former_name}
+        finished = [name async for name, job in cooperatively(current.items()) if is_spent(self._mirror, job)]
+        spent = {new_names.get(name, name) for name in finished}
+        if new_names:
             renamed = (after_renames(job, new_names) for job in current.values())  # A new name alone changes no run.
             current = {job.name: job async for job in cooperatively(renamed)}
-        before = Scenario(current, context.exclusions)
+        before = Scenario(current, context.exclusions, spent)
         errors = [
             *_deletion_errors("job", spec.deleted_jobs, before.jobs, checked),
             *_deletion_errors("calendar", spec.deleted_calendars, context.calendars, spec.calendars),
@@ -266,7 +270,7 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
                 name: job if job.timezone else replace(job, timezone=spec.timezone)
                 async for name, job in cooperatively(jobs.items())
             }
-        return before, Scenario(jobs, Exclusions({name: records[name] for name in records.keys() & calendars}))
+        return before, Scenario(jobs, Exclusions({name: records[name] for name in records.keys() & calendars}), spent)
 
 
 def _make_time_limit(request: Request, seconds: float) -> Callable[[], bool]:

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter, defaultdict
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
@@ -33,6 +33,8 @@ class Scenario:
 
     jobs: Mapping[str, Job]
     exclusions: Exclusions
+    spent: Container[str] = ()
+    """The jobs that have succeeded while they were ephemeral. They fire no more unless they lose that flag."""
 
     @cached_property
     def _global_calendars(self) -> list[str]:
@@ -234,7 +236,7 @@ class ScenarioComparison:
     def _get_series(self, scenario: Scenario, name: str) -> FireSeries | None:
         """Return the job's scheduled runs; None if it has none."""
         job = self._active_job(scenario, name)
-        if job is None or (schedule := readable_schedule(job)) is None:
+        if job is None or (job.ephemeral and name in scenario.spent) or (schedule := readable_schedule(job)) is None:
             return None
         if job.ephemeral and (only := scenario.exclusions.next_fire(job, schedule, self._start - 1)) is not None:
             job = replace(job, expires_at=only)

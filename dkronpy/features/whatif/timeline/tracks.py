@@ -108,6 +108,7 @@ class TimelineBuilder:
 
     jobs: Mapping[str, Job]
     state: Callable[[str], JobState]
+    is_spent: Callable[[Job], bool]
     exclusions: Exclusions
     candidates: CandidateNodes
     group_slots: Mapping[str, int]
@@ -189,7 +190,7 @@ class TimelineBuilder:
         self, job: Job, start: TimeNs, end: TimeNs, unit: DurationNs
     ) -> Iterator[tuple[RunInterval, int]]:
         """Yield the job's intervals, each with its cost in steps. Fires that a calendar excludes have a count of 0."""
-        if job.shadow or (job.ephemeral and self.state(job.name).spent) or (schedule := readable_schedule(job)) is None:
+        if job.shadow or self.is_spent(job) or (schedule := readable_schedule(job)) is None:
             return
         if job.ephemeral and (only := self.exclusions.next_fire(job, schedule, self.now)) is not None:
             end = min(end, only + 1)

@@ -158,3 +158,12 @@ async def test_other_requests_are_answered_meanwhile(api: TestClient, monkeypatc
     answer = await asking
     seconds = (parse_rfc3339(answer["to"]) - parse_rfc3339(answer["from"])) // 10**9
     assert (answer["complete"], answer["effects"]["added"]) == (False, seconds)
+
+
+async def test_a_finished_ephemeral_job_has_no_runs(node: ApiNode, api: TestClient) -> None:
+    stored = await create(api, "a", schedule="0 2 * * *", ephemeral=True)
+    await node.state("a", spent=True)
+    assert effects(await asked(api, deleted_jobs=["a"])) == {}
+    assert effects(await asked(api, away=[{"nodes": [NODE]}])) == {}
+    assert effects(await asked(api, jobs=[{**stored, "ephemeral": False}])) == {"a": {"added": 31}}
+    assert (await (await api.get(f"/v1/nodes/{NODE}/impact")).json())["no_node"] == []
