@@ -24,6 +24,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
 RUN_PATH: Final = "/v1/jobs/{job}/runs/{run}"
+CHAIN_PATH: Final = f"{RUN_PATH}/chain"
 FORBIDDEN_HEADERS: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
 
 
@@ -84,7 +85,7 @@ def check_access(request: web.Request, permission: Permission, mirror: Mirror, *
         raise forbidden(permission)
     if job is None and permission is Permission.EDIT:  # the handler checks the job that it creates
         return
-    if job is None and ("execution" in request.match_info or route_pattern(request) == RUN_PATH):
+    if job is None and ("execution" in request.match_info or route_pattern(request) in (RUN_PATH, CHAIN_PATH)):
         return  # the handler checks the last definition of the deleted job, with `allows_run`
     if job is None and may_repeat and getattr(request.match_info.handler, "is_idempotent", False):
         new_name = find_new_name(mirror, name)

@@ -19,7 +19,7 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_execution_id
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog.job_names import DeletedJobs
+from dkronpy.storage.catalog.job_names import DeletedJobs, FinishedDependents
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import ExecutionQuery, History, StoredOutput, decode_cursor, encode_cursor
@@ -43,6 +43,7 @@ class ExecutionReader:
         self._feed = feed
         self._barrier = ReadBarrier(mirror, history)
         self.deleted_jobs = DeletedJobs(mirror)
+        self.finished_dependents = FinishedDependents(mirror)
 
     async def get(self, key: ExecutionKey) -> Execution | None:
         """Return one execution; None if there is none. An execution of a deleted job whose name is in use again is

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 
 import msgspec
 from aiohttp.web import Request
 
+from dkronpy.api.base.access import CHAIN_PATH
 from dkronpy.api.base.parameters import JobName
+from dkronpy.api.base.responses import no_job
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, RunId, Timestamp, time_or_null
 from dkronpy.api.base.visibility import Visibility
-from dkronpy.api.runs.executions import LastLineFlag, describe_with_output
+from dkronpy.api.runs.executions import MAX_RUN_ID, LastLineFlag, allows_run, describe_with_output
 from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
 from dkronpy.core.model.auth.roles import Permission
@@ -68,35 +70,46 @@ class ChainSchema(msgspec.Struct, frozen=True):
 
 
 class ChainRoutes(ContextResource, tag="executions"):
-    @route("GET /v1/jobs/{job}/runs/{run}/chain", Permission.VIEW, errors=[503])
+    @route(f"GET {CHAIN_PATH}", Permission.VIEW, errors=[503])
     async def get_chain(self, request: Request, name: JobName, id: RunInPath, last_line: LastLineFlag) -> ChainSchema:
         """The chain to which a run belongs: the runs that led to it, and all steps that follow from those.
 
         Steps that the caller may not see are left out, and don't count for the chain's state. The search covers
         up to 1,000 steps and their newest 20,000 executions."""
         group = parse_run_id(id)
+        if not await allows_run(self._context, request, Permission.VIEW, name, group):
+            raise no_job(name)
         chain = await RelatedRunReader(self._context).read_chain(name, group)
         self._context.check_not_moving(group, name, *(() if chain is None else chain.steps))
         if chain is None:
             raise no_run(name, id)
         visibility = self._visibility_of(request)
-        steps = [step for step in chain.steps.values() if visibility.sees(step.job)]
+        steps = [step for step in chain.steps.values() if await self._may_see(request, step)]
         executions = [each for step in steps for run in (*step.runs, *step.earlier_runs) for each in run.executions]
         described = await describe_with_output(self._context, request, executions, 0, last_line)
         by_key = {execution.key: item for execution, item in zip(executions, described, strict=True)}
         state = chain_state(steps)
         ended = state not in (ChainState.RUNNING, ChainState.WAITING)
-        return ChainSchema(state, ended, [_describe(step, visibility, by_key) for step in steps], chain.is_truncated)
+        names = {step.job for step in steps}
+        schemas = [_describe(step, names, visibility, by_key) for step in steps]
+        return ChainSchema(state, ended, schemas, chain.is_truncated)
+
+    async def _may_see(self, request: Request, step: ChainStep) -> bool:
+        group = min((run.group for run in (*step.runs, *step.earlier_runs)), default=MAX_RUN_ID)
+        return await allows_run(self._context, request, Permission.VIEW, step.job, group)
 
 
 def _describe(
-    step: ChainStep, visibility: Visibility, executions: Mapping[ExecutionKey, ExecutionSchema]
+    step: ChainStep,
+    visible_steps: Container[str],
+    visibility: Visibility,
+    executions: Mapping[ExecutionKey, ExecutionSchema],
 ) -> ChainStepSchema:
     causes = [name for name in step.causes if visibility.sees_parent(step.job, name)]
     is_blocked = step.state is StepState.BLOCKED
     return ChainStepSchema(
         job_name=step.job,
-        parents={parent.job: parent.on for parent in step.parents if visibility.sees(parent.job)},
+        parents={parent.job: parent.on for parent in step.parents if parent.job in visible_steps},
         state=step.state,
         detail=_explain(step, join_names(causes) if causes else "a job that your roles don't show"),
         blocked_by=causes if is_blocked else [],

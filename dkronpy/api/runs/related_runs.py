@@ -5,7 +5,8 @@ copies the first three from the mirror at one moment and reads the history after
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -62,18 +63,20 @@ class RelatedRunReader(ContextUser):
         await self._climb(start, ancestry)
         first_runs = [run for run in ancestry.values() if not run.origin.parents]
         since = min(run.group for run in ancestry.values()) - MAX_CLOCK_SKEW_NS
-        names = self._order_steps(ancestry)
+        finished = self._executions.finished_dependents.by_name()
+        names = self._order_steps(ancestry, finished.values())
         chain = ChainProgress(first_runs, self._now())
         chain.is_truncated = len(names) > MAX_STEPS
         met = {name: state_of(self._mirror, name).met for name in names[:MAX_STEPS]}
         in_store = self._copy_from_mirror(met.keys())
         await self._history.catch_up()
         for step in met:
-            job = get_job_definition(self._mirror, step) or Job(name=step)
+            job = get_job_definition(self._mirror, step) or finished.get(step) or Job(name=step)
             runs = {run.group: run for run in (ancestry.get(step), start) if run is not None and run.job == step}
             runs |= await self._search(chain, job, since, MAX_SEARCHED_EXECUTIONS // len(met))
             runs |= {run.group: _with_earlier_attempts(run, runs.get(run.group)) for run in in_store[step]}
-            chain.add_step(job, runs.values(), met[step])
+            if step not in finished or any(map(chain.includes, runs.values())):
+                chain.add_step(job, runs.values(), met[step])
         return chain
 
     async def _read_step_run(self, name: str, group: int) -> StepRun:
@@ -92,17 +95,23 @@ class RelatedRunReader(ContextUser):
             if parent.job not in ancestry:
                 await self._climb(await self._read_step_run(parent.job, parent.group), ancestry)
 
-    def _order_steps(self, ancestry: Mapping[str, StepRun]) -> list[str]:
+    def _order_steps(self, ancestry: Mapping[str, StepRun], finished: Iterable[Job]) -> list[str]:
         """Return these jobs and their descendants, each after its parents. The parents of then and of now may form a
-        loop together, which `topological_layers` would refuse."""
+        loop together, which `topological_layers` would refuse. `finished` are ephemeral jobs that have been deleted."""
+        former_children = defaultdict[str, set[str]](set)
+        for run in ancestry.values():
+            for parent in run.origin.parents:
+                former_children[parent.job].add(run.job)
+        for job in finished:
+            for name in job.parents:
+                former_children[name].add(job.name)
         seen = set[str]()
         children_first: list[str] = []
 
         def visit(name: str) -> None:
             if name not in seen:
                 seen.add(name)
-                started = {run.job for run in ancestry.values() if any(each.job == name for each in run.origin.parents)}
-                for child in sorted(started.union(self._mirror.dependents.get(name, ())), reverse=True):
+                for child in sorted(former_children[name].union(self._mirror.dependents.get(name, ())), reverse=True):
                     visit(child)
                 children_first.append(name)
 

@@ -3,6 +3,7 @@ import or a user, and names that were reused after a job was deleted."""
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
@@ -143,6 +144,30 @@ class DeletedJobs:
             self.until[name] = until
         else:
             self.until.pop(name, None)
+
+
+class FinishedDependents:
+    """Remembers the ephemeral dependent jobs that this server has seen deleted, because their runs still belong to
+    their chains. The store only has these definitions among the edits, where they can't be found by parent."""
+
+    def __init__(self, mirror: Mirror) -> None:
+        self._mirror = mirror
+        self._jobs = deque[Job]()
+        mirror.subscribe(self._on_changes, mirror.keys.job)
+
+    def by_name(self) -> dict[str, Job]:
+        """Return the last definitions of those whose history is still kept."""
+        return {job.name: job for job in self._jobs if self._is_kept(job)}
+
+    def _is_kept(self, job: Job) -> bool:
+        return job.name in self._mirror.states and job.name not in self._mirror.jobs
+
+    def _on_changes(self, changes: Sequence[RecordChange]) -> None:
+        for change in changes:
+            if change.new is None and change.old.ephemeral and change.old.parents:
+                self._jobs.append(change.old)
+        while self._jobs and not self._is_kept(self._jobs[0]):
+            self._jobs.popleft()
 
 
 def ancestors_of(mirror: Mirror, job: Job) -> list[Job]:

@@ -225,3 +225,34 @@ async def test_a_step_that_is_switched_off_only_matters_if_another_needs_it(chai
         skipped = replace(chains.make(second, await chains.ran(first), state="skipped"), reason=reason)
         await chains.node.finish(skipped)
         assert await chains.states(skipped) == states
+
+
+async def test_an_ephemeral_step_stays_in_its_chain_after_it_has_deleted_itself(chains: Chains, node: ApiNode) -> None:
+    await create(chains.api, "a")
+    await create(chains.api, "b", schedule="", parent_job="a", ephemeral=True)
+    await create(chains.api, "c", schedule="", depends_on=[{"job": "b", "on": "completion"}], ephemeral=True)
+    first = await chains.ran("a")
+    await chains.ran("c", await chains.ran("b", first))
+    before = await chains.get(first)
+    for name in "cb":
+        await node.catalog.jobs.delete_ephemeral({name: NOW})
+    assert node.mirror.jobs.keys() == {"a"}
+    assert await chains.states(first) == "success: a=success b=success c=success"
+    assert await chains.get(first) == before
+    assert await chains.states(await chains.ran("a")) == "success: a=success"
+
+
+async def test_owners_read_the_chain_of_their_finished_ephemeral_jobs(chains: Chains, signed_in: SignedIn) -> None:
+    await signed_in.job("a", owner="bob", ephemeral=True)
+    for name, owner in (("b", "bob"), ("c", "cy")):
+        await signed_in.job(name, owner=owner, ephemeral=True, schedule="", parent_job="a")
+        await signed_in.role(owner, level="runner", owners=[owner])
+    first = await chains.ran("a")
+    for name in "bc":
+        await chains.ran(name, first)
+    await chains.node.catalog.jobs.delete_ephemeral(dict.fromkeys("bca", NOW))
+    assert not chains.node.mirror.jobs
+    path = f"/v1/jobs/a/runs/{first.group}/chain"
+    chain = await (await (await signed_in.token("bob", "bob")).get(path)).json()
+    assert [(step["job_name"], step["parents"]) for step in chain["steps"]] == [("a", {}), ("b", {"a": "success"})]
+    assert await problem(await (await signed_in.token("cy", "cy")).get(path), 404) == "there is no job 'a'"
