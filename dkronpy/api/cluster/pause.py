@@ -26,6 +26,7 @@ from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
+from dkronpy.storage.catalog.job_names import is_spent
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.util.time_slices import cooperatively
 
@@ -71,7 +72,7 @@ class PauseRoutes(ContextResource, tag="cluster"):
         exclusions = self._context.exclusions
         skipped: list[SkippedJobSchema] = []
         async for stored in cooperatively(jobs):
-            if not _is_started_here(job := stored.value):
+            if not _is_started_here(job := stored.value) or is_spent(self._mirror, job):
                 continue
             schedule = readable_schedule(job)
             due = None if schedule is None else exclusions.next_fire(job, schedule, max(pause.since, job.since))

@@ -35,6 +35,8 @@ async def test_the_worst_losses_come_first(node: ApiNode, api: TestClient) -> No
     await create(api, "not-due", schedule="@yearly")
     await create(api, "off", disabled=True, notify=URGENT)
     await create(api, "shadow", shadow=True)
+    await create(api, "finished", ephemeral=True)
+    await node.state("finished", spent=True)
     await create(api, "excluded", blackouts=[{"schedule": "@daily", "duration": "23h"}], timezone="UTC")
     assert (await (await api.post("/v1/pause")).json())["urgent_jobs"] == 2
     skipped = (await unpaused(node, api))["skipped"]
