@@ -23,6 +23,7 @@ from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import cached_next_fire, readable_schedule
+from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.icalendar import is_slow_to_compile
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import writing
@@ -397,9 +398,11 @@ class JobRecordWriter(Writer):
 
 
 def describe_past_schedule(job: Job, old: Job | None, now: TimeNs) -> str:
-    """Return the problem if the schedule differs from that of `old`, and its last fire has passed, or else ""."""
+    """Return the problem if the job's times differ from those of `old`, and the last has passed, or else ""."""
     if old is not None and _schedule_fields(old) == _schedule_fields(job):
-        return ""
+        has_same_delay = (old.spread, old.hash_id) == (job.spread, job.hash_id)
+        if has_same_delay or first_fire_between(old, now, END_OF_SCHEDULES_NS) is None:
+            return ""
     schedule = readable_schedule(job)
     if schedule is None or cached_next_fire(schedule, now) is not None or (fire := schedule.next(0)) is None:
         return ""

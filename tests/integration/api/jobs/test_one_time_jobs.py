@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.integration.api.jobs.test_apply import applied
 from tests.support.agents.api_node import ApiNode
@@ -79,3 +79,11 @@ async def test_a_finished_ephemeral_job_gets_no_new_time(node: ApiNode, api: Tes
     assert (await api.patch("/v1/jobs/job1", json={"owner": "ann"})).status == 200
     async with api.patch("/v1/jobs/job1", json={"schedule": LATER, "ephemeral": False}) as response:
         assert (await response.json())["next"] == LATER.removeprefix("@at ")
+
+
+async def test_a_smaller_spread_does_not_move_the_only_fire_into_the_past(node: ApiNode, api: TestClient) -> None:
+    due = parse_rfc3339((await create(api, schedule=SOON, spread="1h"))["next"])
+    node.now = due - 1
+    assert "is in the past" in await problem(await api.patch("/v1/jobs/job1", json={"spread": 0}), 400, "schedule")
+    node.now = due
+    assert (await api.patch("/v1/jobs/job1", json={"spread": 0})).status == 200
