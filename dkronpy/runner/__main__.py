@@ -31,7 +31,7 @@ from dkronpy.util.loops import IsolatedThreadsMixin
 log = logging.getLogger(__name__)
 
 _READY_MARKER: Final = "serves"
-_MAX_LOG_BYTES: Final = 1 << 20  # A longer log is emptied at the start.
+_MAX_LOG_BYTES: Final = 1 << 20
 _OBJECTS_PER_COLLECTION: Final = 5000
 """At Python 3.11's default of 700, the garbage collector keeps rescanning a busy runner's calls. A much higher value
 would keep the buffers of failed calls in memory for too long."""
@@ -39,6 +39,18 @@ would keep the buffers of failed calls in memory for too long."""
 
 class _RunnerLoop(IsolatedThreadsMixin, asyncio.SelectorEventLoop):
     """An event loop with separate threads for each blocking function, so that a hanging call delays no other work."""
+
+
+class _LimitedLog(logging.StreamHandler[TextIO]):
+    """Empties a log that has grown too long. A runner may live for months, and a job may log each of its calls."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        try:
+            if os.fstat(self.stream.fileno()).st_size > _MAX_LOG_BYTES:
+                os.ftruncate(self.stream.fileno(), 0)
+        except OSError:
+            self.handleError(record)
+        super().emit(record)
 
 
 def main() -> int:
@@ -114,12 +126,10 @@ def _redirect_standard_streams(spool: Path) -> None:
     """Send standard output, standard error and the log to a file in the spool. Make standard input empty."""
     spool.mkdir(mode=0o700, parents=True, exist_ok=True)
     log_file = os.open(spool / "runner.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
-    if os.fstat(log_file).st_size > _MAX_LOG_BYTES:
-        os.ftruncate(log_file, 0)
     devnull = os.open(os.devnull, os.O_RDONLY)
     for source, target in ((devnull, 0), (log_file, 1), (log_file, 2)):
         os.dup2(source, target, inheritable=False)
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s", handlers=[_LimitedLog()])
     faulthandler.enable()  # a crash in C code leaves a traceback, too
 
 

@@ -118,6 +118,15 @@ async def test_debug_logs_no_secret_that_the_receiver_sends_back(agent: Agent):
     assert "hunter" not in logged
 
 
+async def test_debug_does_not_let_the_log_grow_without_bound(agent: Agent):
+    with threaded_server(lambda seen: (200, {"X-Long": "x" * 8000})) as server:
+        for number in range(200):
+            await agent.run(executor="http", method="GET", url=f"{server.url}/{number}", debug="true")
+    logged = (agent.spool / "runner.log").read_text()
+    assert len(logged) < 1 << 20
+    assert "/199 answered 200" in logged
+
+
 @pytest.mark.parametrize(("status", "method", "body"), [(307, "POST", b"x"), (302, "GET", b"")])
 async def test_a_redirect_keeps_the_key_but_takes_no_credentials_elsewhere(client, status: int, method: str, body):
     places = {}
