@@ -388,6 +388,7 @@ class ExecutionManager(ExecutionListener):
     def _start_http_request(self, execution: LocalExecution, config: HttpConfig, dispatch: Dispatch) -> None:
         def write(data: bytes) -> None:
             execution.output.append(data)
+            execution.output.release_file()  # The limit on calls in flight allows for one descriptor each.
             self.on_output(execution)
 
         def done(task: asyncio.Task[HttpOutcome]) -> None:
@@ -418,7 +419,7 @@ class ExecutionManager(ExecutionListener):
         for execution, due_at in [*islice(self._with_held_output.items(), _MAX_SPILLS_PER_INTERVAL)]:
             if due_at <= now:
                 execution.output.spill()
-                execution.output.close_segment()  # More calls may wait for their host than the runner has descriptors.
+                execution.output.release_file()  # More calls may wait for their host than the runner has descriptors.
                 self.on_output(execution)
         for execution in self._with_new_output:
             self._emit(OutputGrew(execution.key, execution.output.size))

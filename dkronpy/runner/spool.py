@@ -137,6 +137,8 @@ class SpoolOutput:
         self._segment_bytes = segment_bytes
         self._fd = -1
         self._segment_start = 0
+        self._released_at = -1
+        """The output's size at the last `release_file`."""
         self._hash = hashlib.sha256()
         self._hash_is_complete = True
         self._can_splice = True
@@ -273,7 +275,7 @@ class SpoolOutput:
     def close(self) -> None:
         if self.mask is not None:
             self._write(self.mask.feed(b"", last=True))
-        self.close_segment()
+        self._close_segment()
         if self.copy is not None:
             self.copy.close()
 
@@ -289,8 +291,13 @@ class SpoolOutput:
         except OSError as error:  # a job may have put files there
             log.warning("can't delete the output of an execution: %s", error)
 
-    def close_segment(self) -> None:
-        """Close the open file. Later output begins a new segment."""
+    def release_file(self) -> None:
+        """Close the open file. Later output opens it again."""
+        if self._fd >= 0:
+            self._released_at = self.size
+            self._close_segment()
+
+    def _close_segment(self) -> None:
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
@@ -328,14 +335,15 @@ class SpoolOutput:
         """Return the descriptor of the segment for the next byte. Begin a new segment if the current one is full."""
         if self._fd >= 0 and self._free_bytes > 0:
             return self._fd
-        self.close_segment()
+        self._close_segment()
         if not self._segments:
             with suppress(FileExistsError):
                 os.mkdir(self._directory, 0o700)
-        self._fd = os.open(self._segment_path(self.size), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        self._segment_start = self.size
-        if self.size not in self._segments:
-            self._segments.append(self.size)
+        start = self._segment_start if self.size == self._released_at and self._free_bytes > 0 else self.size
+        self._fd = os.open(self._segment_path(start), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        self._segment_start = start
+        if start not in self._segments:
+            self._segments.append(start)
         if len(self._segments) > self._max_segments:
             self._drop_oldest()
         return self._fd
@@ -343,7 +351,7 @@ class SpoolOutput:
     def _make_room(self, error: OSError) -> bool:
         """Handle a failed write. On a full disk, drop the copy or older output, and return True to try again.
         Otherwise the bytes are lost."""
-        self.close_segment()
+        self._close_segment()
         if error.errno in {errno.ENOSPC, errno.EDQUOT}:
             if self.copy is not None:
                 self.copy.truncate_and_close(error)

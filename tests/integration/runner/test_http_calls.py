@@ -299,6 +299,26 @@ async def test_waiting_calls_keep_no_file_open(agent: Agent):
     assert [file.path for file in open_files if "/out/" in file.path] == []
 
 
+async def test_a_slow_response_keeps_no_file_open(agent: Agent):
+    pieces = asyncio.Queue[bytes]()
+
+    async def trickle(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        while piece := await pieces.get():
+            writer.write(piece)
+
+    async with raw_server(b"HTTP/1.1 200 OK\r\n\r\n", trickle) as server:
+        key = await agent.start(executor="http", url=f"http://{server.address}/", method="GET")
+        for piece in (b"a", b"b", b"c", b"d"):
+            pieces.put_nowait(piece)
+            await eventually(lambda piece=piece: agent.output(key).endswith(piece))
+        await agent.until(lambda: OutputGrew(key, 4) in agent.events)
+        open_files = psutil.Process(agent.runner.pid).open_files()
+        pieces.put_nowait(b"")
+        assert (await agent.end(key)).error == ""
+    assert [file.path for file in open_files if "/out/" in file.path] == []
+    assert agent.runner.read(key, 0, 100) == (0, b"abcd")
+
+
 async def test_calls_to_many_slow_hosts_wait_instead_of_taking_all_descriptors(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(resource, "getrlimit", lambda _: (12, 12))

@@ -56,6 +56,14 @@ def test_held_output_gets_its_file_later(directory: Path, ending: str):
     assert (output.size, output.sha256()) == (len(data) + 1, hashlib.sha256(data + b"y").hexdigest())
 
 
+def test_a_released_file_is_continued_until_it_is_full(directory: Path):
+    output = SpoolOutput(directory, segment_bytes=4)
+    for piece in (b"a", b"bcd", b"e", b"fghi", b"j"):
+        output.append(piece)
+        output.release_file()
+    assert (list_segments(directory), whole(directory)) == ([4, 8], (4, b"efghij"))
+
+
 @pytest.mark.parametrize("has_writer", [True, False])
 def test_only_the_bytes_of_a_pipe_without_writers_are_held(directory: Path, pipe: tuple[int, int], has_writer: bool):
     reader, writer = pipe
