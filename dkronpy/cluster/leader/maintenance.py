@@ -244,7 +244,7 @@ class DeletionQueue:
     _deleted_jobs: dict[str, TimeNs] = field(default_factory=dict)
     """The jobs to purge, each up to a time."""
     _ephemeral_jobs: dict[str, TimeNs] = field(default_factory=dict)
-    """The jobs to delete, each with the time of its creation."""
+    """The jobs to delete, each with the time of the edit that the scheduler knows."""
 
     async def run(self) -> None:
         """Carry out deletions until cancelled."""
@@ -275,7 +275,7 @@ class DeletionQueue:
 
     def delete_job(self, job: Job) -> None:
         """Delete an ephemeral job that has succeeded."""
-        self._add_to_batch(self._ephemeral_jobs, job.name, job.created, self._delete_jobs)
+        self._add_to_batch(self._ephemeral_jobs, job.name, job.since, self._delete_jobs)
 
     def _add_to_batch(self, waiting: dict[str, TimeNs], name: str, time: TimeNs, work: _BatchWork) -> None:
         if not waiting:

@@ -235,7 +235,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     """The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings."""
     ephemeral: bool = False
     """Deletes the job after its first success. The setting `retention-ephemeral` says how long its history stays. A job
-    that has dependents or comes from a directory stays, but fires no more."""
+    that has dependents or comes from a directory stays, but fires no more. A new one-time schedule always fires."""
     starts_at: Time = None
     """The earliest time at which the schedule fires."""
     expires_at: Annotated[Time, AfterValidator(_validate_expiry)] = None

@@ -20,7 +20,7 @@ from dkronpy.core.planner.starting import apply_decision
 from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS, BacklogSpan, decide_span, was_slow_to_count
-from dkronpy.core.planner.timing.definitions import JobBacklog
+from dkronpy.core.planner.timing.definitions import JobBacklog, find_renewal
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -174,7 +174,7 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
             state = restore_counters(state, edit.restored)
     state = _apply_shadow_changes(state, [backlog.adopted, *(edit.job for edit in edits)])
     decided = max((sweep.to for sweep in scheduler.cursor.sweeps), default=0)
-    spent = state.spent and newest is not None and newest.ephemeral
+    spent = state.spent and newest is not None and newest.ephemeral and not find_renewal(backlog.adopted, edits)
     state = replace(state, adopted=since, adopting=None, decided=decided, settled=settled, spent=spent)
     state = scheduler.observer.on_adopted(state, name, newest)
     step.set_state(scheduler.states, name, state)  # `adopt` must not see the state of a deleted job of this name.

@@ -29,7 +29,7 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
-from dkronpy.core.planner.timing.fires import next_fire
+from dkronpy.core.planner.timing.fires import has_one_fire_left, next_fire
 from dkronpy.core.values.units import TimeNs
 
 MAX_ERROR_CHARS = 500
@@ -209,9 +209,10 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
 
 
 def _is_fire_of_predecessor(scheduler: SchedulerState, job: Job, run: Execution) -> bool:
-    """Return whether the run is for an earlier definition, which the leader followed until it saw the edit. That may be
-    a deleted job with the same name."""
-    is_doubtful = run.fire < job.created or run.fire in scheduler.state(job.name).settled
+    """Return whether the run is for an earlier definition: the job has since got a time for a follow-up, or the leader
+    followed that definition until it saw the edit. That may be a deleted job with the same name."""
+    has_follow_up = run.fire <= job.since and has_one_fire_left(job)
+    is_doubtful = has_follow_up or run.fire < job.created or run.fire in scheduler.state(job.name).settled
     if run.trigger is not Trigger.SCHEDULE or not is_doubtful:
         return False
     schedule = scheduler.schedule(job)

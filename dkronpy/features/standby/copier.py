@@ -287,8 +287,8 @@ class RecordCopier(Writer):
         deleted = (key for key, text in self._to_copy.items() if text is None)
         gone = {key.removeprefix(prefix) for key in deleted if key.startswith(prefix)}.difference(keep)
         while leaves := [name for name in gone if name in self._mirror.jobs and name not in self._mirror.dependents]:
-            created = {name: self._mirror.jobs[name].value.created for name in leaves}
-            await self._jobs.delete_independent(created, by=STANDBY_AUTHOR)
+            edited = {name: self._mirror.jobs[name].value.since for name in leaves}
+            await self._jobs.delete_independent(edited, by=STANDBY_AUTHOR)
             for name in self._mirror.jobs.keys() & leaves:
                 await self._jobs.delete(name, by=STANDBY_AUTHOR, take=True)
         return [prefix + name for name in gone if name in self._mirror.jobs]

@@ -142,7 +142,7 @@ def _merge_leftovers(scheduler: SchedulerState, step: Step, name: str, leftovers
         state = _merge_outage(scheduler.observer.alerts, name, state, new, old, works=works)
         if new.last_good is not None and new.success_count > old.success_count:
             state = record_duration(scheduler.observer.alerts, state, name, new.last_good)
-    if new.spent and job.ephemeral and not state.spent:
+    if new.spent and not old.spent and job.ephemeral and not state.spent:
         state = replace(state, spent=True)
         scheduler.timeline.remove(name)
         step.finished_ephemeral_jobs.append(name)

@@ -13,6 +13,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.names import is_numbered_variant, to_job_name
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.state.rename import follow_renames
+from dkronpy.core.planner.timing.fires import has_one_fire_left
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange, Versioned
@@ -102,7 +103,9 @@ def state_of(mirror: Mirror, name: str) -> JobState:
 
 def is_spent(mirror: Mirror, job: Job) -> bool:
     """Whether an ephemeral job has succeeded, and so fires no more. It stays if it has dependents or a `source`."""
-    return job.ephemeral and state_of(mirror, job.name).spent
+    if not job.ephemeral or not (state := state_of(mirror, job.name)).spent:
+        return False
+    return state.adopted == job.since or not has_one_fire_left(job)  # The leader has yet to see a follow-up.
 
 
 def is_of_deleted_job(mirror: Mirror, execution: Execution) -> bool:

@@ -2,14 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
+import random
+import time
+from functools import partial
+
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import Job
+from dkronpy.cluster.leader.retry import retry
+from dkronpy.core.model.job import Catchup, Job
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.core.values.units import MILLISECOND, SECOND
+from dkronpy.core.values.units import HOUR, MILLISECOND, SECOND
+from dkronpy.storage.store.contract import StoreError
+from tests.conftest import seeds
+from tests.simulation.guarantee.leaders import Leaders
 from tests.simulation.world import World
+from tests.support.virtual_time import on_virtual_clocks
+from tests.support.waiting import eventually
 
 ONCE = Job("once", 0, schedule="@at 2027-01-15T08:00:01Z", ephemeral=True)
 AGAIN = replace(ONCE, schedule="@at 2027-01-15T08:00:10Z")
@@ -68,6 +79,44 @@ def test_a_job_fires_if_it_is_created_just_after_its_namesake_has_deleted_itself
     assert not world.to_delete
     world.advance(5 * SECOND)
     assert (world.starts, world.to_delete) == (2, ["once"])
+
+
+@pytest.mark.parametrize("changes_leader", [False, True])
+@pytest.mark.parametrize("has_succeeded", [False, True])
+def test_a_new_time_fires_if_it_is_set_during_the_run_or_after_it(has_succeeded: bool, changes_leader: bool) -> None:
+    world = OneTimeWorld(ONCE)
+    world.advance(2 * SECOND if has_succeeded else SECOND)
+    world.to_delete.clear()  # The store refuses to delete a job that has been edited.
+    world.put(AGAIN)
+    if changes_leader:
+        world.take_lead()
+    world.settle()
+    world.advance(5 * SECOND)
+    assert (world.starts, world.to_delete) == (1, [])
+    world.advance(5 * SECOND)
+    assert (world.starts, world.to_delete) == (2, ["once"])
+
+
+def test_a_follow_up_whose_time_passes_without_a_leader_runs_late() -> None:
+    world = OneTimeWorld(ONCE)
+    world.advance(2 * SECOND)
+    world.to_delete.clear()
+    world.crash()
+    world.put(AGAIN)
+    world.advance(10 * SECOND)
+    world.put(replace(AGAIN, owner="me"))
+    world.take_lead()
+    world.advance(SECOND)
+    assert (world.starts, world.to_delete) == (2, ["once"])
+
+
+def test_a_new_recurring_schedule_does_not_repeat_a_job_that_has_succeeded() -> None:
+    world = OneTimeWorld(ONCE)
+    world.advance(SECOND)
+    world.put(replace(ONCE, schedule="*/5 * * * * *"))
+    world.settle()
+    world.advance(10 * SECOND)
+    assert (world.starts, world.to_delete) == (1, ["once"])
 
 
 def test_a_job_that_is_edited_after_its_success_is_still_deleted() -> None:
@@ -159,3 +208,32 @@ def test_a_time_that_has_only_passed_on_the_leaders_clock_fires_late(exists: boo
         world.take_lead()
     world.advance(10 * SECOND)
     assert ([name for name, *_ in world.nodes["n1"].starts].count("once"), world.to_delete[:1]) == (1, ["once"])
+
+
+@pytest.mark.parametrize("seed", seeds(5, full=1000))
+@on_virtual_clocks
+async def test_each_time_that_is_saved_under_a_reused_name_fires_once(seed: int) -> None:
+    """Each name gets its next time after its last: during that run, just after it, or once the job is gone."""
+    rng = random.Random(seed)
+    leaders = Leaders(rng)
+    wanted: list[str] = []
+
+    async def save_times(name: str) -> None:
+        for number in range(8):
+            at = (time.time_ns() // SECOND + 2) * SECOND
+            config = {"command": f"{name}-{number}"}
+            job = replace(ONCE, name=name, schedule=f"@at {format_rfc3339(at)}", executor_config=config)
+            job = replace(job, executor="shell", catchup=Catchup(HOUR))
+            await retry(partial(leaders.catalog.jobs.put, job, by="test"), StoreError, "can't save yet", lambda: 0.1)
+            wanted.append(config["command"])
+            await eventually(partial(leaders.node.runs, config["command"]), what="the run")
+            await asyncio.sleep(rng.random() * 4)
+
+    async with leaders.running():
+        leaders.has_faults = lambda: True
+        await asyncio.gather(*map(save_times, "abc"))
+        leaders.has_faults = lambda: False
+        await asyncio.sleep(15)
+
+    assert {command: len(leaders.node.runs(command)) for command in wanted} == dict.fromkeys(wanted, 1)
+    assert not leaders.mirror.jobs

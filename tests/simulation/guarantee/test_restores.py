@@ -23,6 +23,7 @@ from dkronpy.storage.store.contract import StoreError
 from tests.conftest import seeds
 from tests.simulation.guarantee.leaders import Leaders
 from tests.support.virtual_time import on_virtual_clocks
+from tests.support.waiting import eventually
 
 NAMES = "abcdefg"
 SCHEDULES = ["* * * * * *", "0-59 * * * * *"]
@@ -114,8 +115,7 @@ async def test_a_restore_loses_and_doubles_no_fire(seed: int) -> None:
         await asyncio.sleep(1)
         reloads = leaders.mirror.reload_count
         store.connect()
-        while leaders.mirror.reload_count == reloads:  # noqa: ASYNC110
-            await asyncio.sleep(0.1)
+        await eventually(lambda: leaders.mirror.reload_count > reloads)
         await users.work(rng.choice([0, 1]))
         leaders.may_lead.set()
         await users.work(3)

@@ -25,7 +25,7 @@ from dkronpy.core.planner.timing.backlog import (
 )
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
-from dkronpy.core.planner.timing.fires import next_fire, with_spread
+from dkronpy.core.planner.timing.fires import is_follow_up, next_fire, with_spread
 from dkronpy.core.planner.timing.lanes import LanedTimeline
 from dkronpy.core.planner.timing.preparation import PreparedTimeline, compile_or_log
 from dkronpy.core.schedule import Schedule
@@ -144,9 +144,9 @@ class JobDefinitions:
         parts = split_by_definition(find_undecided_ranges(name, self.cursor, state, edits), definitions)
         if not parts:
             return spans
-        if state.spent:  # An ephemeral job has no fires after its success, but a new job of its name does.
-            deleted_at = next((edit.since for edit in edits if edit.job is None), END_OF_SCHEDULES_NS)
-            parts = [part for part in parts if not part[0].ephemeral or part[0].since > deleted_at]
+        if state.spent:
+            renewed_at = find_renewal(adopted, edits) or END_OF_SCHEDULES_NS
+            parts = [part for part in parts if not part[0].ephemeral or part[0].since >= renewed_at]
         settled = self.decided_fires(name, edits)
         early = early_fires(state)
         for job, after, until in _split_at(early[-1], parts) if early else parts:
@@ -292,6 +292,16 @@ class JobDefinitions:
             yield
         for rank in sorted(preferred):
             self.preferred_backlogs += preferred[rank]
+
+
+def find_renewal(adopted: Job | None, edits: Sequence[Edit]) -> TimeNs | None:
+    """Return the time of the first edit after which an ephemeral job's success no longer counts."""
+    previous = adopted
+    for edit in edits:
+        if edit.job is None or is_follow_up(previous, edit.job):
+            return edit.since
+        previous = edit.job
+    return None
 
 
 def _split_at(time: TimeNs, parts: Sequence[tuple[Job, TimeNs, TimeNs]]) -> Iterator[tuple[Job, TimeNs, TimeNs]]:

@@ -8,7 +8,7 @@ from typing import Final
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
-from dkronpy.core.schedule.base import CombinedSchedule, SchedulePart, ShiftedSchedule
+from dkronpy.core.schedule.base import CombinedSchedule, SchedulePart, ShiftedSchedule, upcoming_fires
 from dkronpy.core.schedule.hashing import hash_in_range
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -64,6 +64,17 @@ def readable_schedule(job: Job) -> Schedule | None:
         return compile_schedule(job) if job.dependency is None else None
     except ScheduleError:
         return None
+
+
+def has_one_fire_left(job: Job) -> bool:
+    """Return whether the schedule fires exactly once after the job's last edit."""
+    schedule = readable_schedule(job)
+    return schedule is not None and len(upcoming_fires(schedule, job.since, 2)) == 1
+
+
+def is_follow_up(old: Job | None, new: Job) -> bool:
+    """Return whether an edit sets a new one-time schedule, which fires even if the job is ephemeral and finished."""
+    return old is not None and old.schedule != new.schedule and has_one_fire_left(new)
 
 
 def cached_next_fire(schedule: Schedule, after: TimeNs) -> TimeNs | None:

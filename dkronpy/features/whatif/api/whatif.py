@@ -25,7 +25,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.planner.timing.fires import is_follow_up, readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.zones import add_time_offsets, get_zone
@@ -270,7 +270,9 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
                 name: job if job.timezone else replace(job, timezone=spec.timezone)
                 async for name, job in cooperatively(jobs.items())
             }
-        return before, Scenario(jobs, Exclusions({name: records[name] for name in records.keys() & calendars}), spent)
+        exclusions = Exclusions({name: records[name] for name in records.keys() & calendars})
+        renewed = {name for name in spent & checked.keys() if is_follow_up(current.get(name), jobs[name])}
+        return before, Scenario(jobs, exclusions, spent - renewed)
 
 
 def _make_time_limit(request: Request, seconds: float) -> Callable[[], bool]:

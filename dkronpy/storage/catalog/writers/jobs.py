@@ -5,9 +5,8 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import starmap
 from operator import attrgetter
 
 import msgspec
@@ -28,7 +27,7 @@ from dkronpy.core.schedule.icalendar import is_slow_to_compile
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.cascade import Cascade, plan_cascade
-from dkronpy.storage.catalog.job_names import ancestors_of, is_spent, renamed_job_hint, state_of
+from dkronpy.storage.catalog.job_names import ancestors_of, renamed_job_hint, state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
@@ -164,7 +163,7 @@ class JobRecordWriter(Writer):
                 since = max(now, previous_edit + 1)
             job = msgspec.structs.replace(job, since=since, created=since if old is None else old.created)
             if not restoring:
-                self._check_fires_again(job, old)
+                _check_not_past(job, old)
             guards += self._check_parents(job)
             operations: list[Operation] = []
             has_no_state = old is None and name not in self._mirror.states
@@ -211,17 +210,6 @@ class JobRecordWriter(Writer):
         self._check_not_renaming(old.name, RenameStage.RECORDS)
         for hooks in self._hooks:
             hooks.check_edit(self._mirror, old, new)
-
-    def _check_fires_again(self, job: Job, old: Job | None) -> None:
-        """Refuse a new schedule that would never fire. Its time may have passed since the job was validated."""
-        if old is not None and _schedule_fields(old) != _schedule_fields(job) and is_spent(self._mirror, job):
-            fix = "use another name, delete the job first, or set ephemeral to false"
-            problem = f"the ephemeral job {job.name!r} has succeeded, so its new schedule would never fire: {fix}"
-            raise writing.RecordExistsError("schedule", problem)
-        # Only the validation searches slow rules, because a batch of them would block the event loop here.
-        is_slow = is_slow_to_compile([job.schedule, *(entry.schedule for entry in job.schedules)])
-        if not is_slow and (problem := describe_past_schedule(job, old, job.since)):
-            raise writing.JobError("schedule", problem)
 
     def _audit_write(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
         detail = ""
@@ -295,19 +283,13 @@ class JobRecordWriter(Writer):
         # Each kind of record declares what happens to it when its job is deleted.
         return guards, operations, plan_cascade(self._mirror, name, self._mirror.jobs, lambda rules: rules.job)
 
-    async def delete_ephemeral(self, created: Mapping[str, TimeNs]) -> dict[str, writing.JobError]:
-        """Delete ephemeral jobs in few commits, and return the errors of those that can't be deleted. `created` has the
-        time of each job's creation, so that a later job of the same name stays. So does a job whose flag an edit has
-        removed in the meantime."""
-
-        def find(name: str) -> Versioned[Job] | None:
-            current = self._find_created(name, created[name])
-            return current if current is not None and current.value.ephemeral else None
-
-        await self._delete_jointly(map(find, created), _EPHEMERAL_AUTHOR)
+    async def delete_ephemeral(self, edited: Mapping[str, TimeNs]) -> dict[str, writing.JobError]:
+        """Delete ephemeral jobs in few commits, and return the errors of those that can't be deleted. `edited` has the
+        time of each job's last edit. A job with a newer edit stays, because the leader decides again about that one."""
+        await self.delete_independent(edited, by=_EPHEMERAL_AUTHOR)
         refusals: dict[str, writing.JobError] = {}
-        for name in created:
-            while name not in refusals and (current := find(name)) is not None:
+        for name, since in edited.items():
+            while name not in refusals and (current := self._find_unchanged(name, since)) is not None:
                 try:
                     await self.delete(name, by=_EPHEMERAL_AUTHOR, expect=current.revision)
                 except (writing.EditConflictError, writing.JobNotFoundError):
@@ -316,26 +298,23 @@ class JobRecordWriter(Writer):
                     refusals[name] = error
         return refusals
 
-    async def delete_independent(self, created: Mapping[str, TimeNs], *, by: str) -> None:
+    async def delete_independent(self, edited: Mapping[str, TimeNs], *, by: str) -> None:
         """Try once to delete, in few commits, those jobs that concern no other records. Use `delete` for the rest."""
-        await self._delete_jointly(starmap(self._find_created, created.items()), by)
-
-    async def _delete_jointly(self, jobs: Iterable[Versioned[Job] | None], by: str) -> None:
-        commits = self._plan_joint_deletions(jobs, await self._guard_dependencies(), by)
+        commits = self._plan_joint_deletions(edited, await self._guard_dependencies(), by)
         await run_for_each(commits, lambda commit: self._commit(*commit), MAX_BACKGROUND_REQUESTS)
 
     def _plan_joint_deletions(
-        self, jobs: Iterable[Versioned[Job] | None], dependency_guard: Guard, by: str
+        self, edited: Mapping[str, TimeNs], dependency_guard: Guard, by: str
     ) -> Iterator[tuple[list[Guard], list[Operation]]]:
         """Yield independent commits that delete those jobs which concern no other records."""
         guards = [dependency_guard]
         operations: list[Operation] = []
-        for current in jobs:
+        for name, since in edited.items():
             if len(guards) + len(operations) + _MAX_PARTS_OF_DELETION > self._store.max_parts:
                 yield guards, operations
                 guards = [dependency_guard]
                 operations = []
-            if current is None or current.value.source:
+            if (current := self._find_unchanged(name, since)) is None or current.value.source:
                 continue
             with contextlib.suppress(writing.JobError):  # `delete` reports it.
                 own_guards, own_operations, cascade = self._plan_deletion(current, by)
@@ -345,9 +324,9 @@ class JobRecordWriter(Writer):
         if operations:
             yield guards, operations
 
-    def _find_created(self, name: str, created: TimeNs) -> Versioned[Job] | None:
+    def _find_unchanged(self, name: str, since: TimeNs) -> Versioned[Job] | None:
         current = self._mirror.jobs.get(name)
-        return current if current is not None and current.value.created == created else None
+        return current if current is not None and current.value.since == since else None
 
     async def purge(self, deleted: Mapping[str, TimeNs]) -> None:
         """Delete the edits, tombstones, links and ping URLs of deleted jobs, up to the time given for each job."""
@@ -395,6 +374,14 @@ class JobRecordWriter(Writer):
             raise error
         names = [ancestor.name for ancestor in ancestors_of(self._mirror, job)]
         return [guard_unchanged(self._keys.job(name), self._mirror.jobs[name]) for name in names]
+
+
+def _check_not_past(job: Job, old: Job | None) -> None:
+    """Refuse a new schedule that would never fire. Its time may have passed since the job was validated."""
+    # Only the validation searches slow rules, because a batch of them would block the event loop here.
+    is_slow = is_slow_to_compile([job.schedule, *(entry.schedule for entry in job.schedules)])
+    if not is_slow and (problem := describe_past_schedule(job, old, job.since)):
+        raise writing.JobError("schedule", problem)
 
 
 def describe_past_schedule(job: Job, old: Job | None, now: TimeNs) -> str:

@@ -166,4 +166,6 @@ async def test_a_finished_ephemeral_job_has_no_runs(node: ApiNode, api: TestClie
     assert effects(await asked(api, deleted_jobs=["a"])) == {}
     assert effects(await asked(api, away=[{"nodes": [NODE]}])) == {}
     assert effects(await asked(api, jobs=[{**stored, "ephemeral": False}])) == {"a": {"added": 31}}
+    tomorrow = f"@at {stored['next']}"
+    assert effects(await asked(api, jobs=[{**stored, "schedule": tomorrow}])) == {"a": {"added": 1}}
     assert (await (await api.get(f"/v1/nodes/{NODE}/impact")).json())["no_node"] == []

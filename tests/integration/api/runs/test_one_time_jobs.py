@@ -71,13 +71,10 @@ async def test_a_job_whose_time_has_passed_can_be_edited_and_restored(node: ApiN
     assert node.mirror.jobs.keys() == {"job1", "restored"}
 
 
-async def test_a_finished_ephemeral_job_gets_no_new_time(node: ApiNode, api: TestClient) -> None:
+async def test_a_finished_ephemeral_job_shows_the_time_of_its_follow_up(node: ApiNode, api: TestClient) -> None:
     await create(api, schedule=SOON, ephemeral=True)
     await node.state("job1", spent=True)
-    response = await api.post("/v1/jobs", json=job(schedule=LATER, ephemeral=True))
-    assert "has succeeded" in await problem(response, 409, "schedule")
-    assert (await api.patch("/v1/jobs/job1", json={"owner": "ann"})).status == 200
-    async with api.patch("/v1/jobs/job1", json={"schedule": LATER, "ephemeral": False}) as response:
+    async with api.post("/v1/jobs", json=job(schedule=LATER, ephemeral=True)) as response:
         assert (await response.json())["next"] == LATER.removeprefix("@at ")
 
 

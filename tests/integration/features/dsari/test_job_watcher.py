@@ -531,19 +531,13 @@ async def test_servers_that_write_at_the_same_time_agree(node: ApiNode, tmp_path
     assert [one.report.problems for one in servers] == [()] * 3
 
 
-async def test_a_finished_ephemeral_job_stays_and_gets_no_new_schedule(node: ApiNode, tmp_path: Path) -> None:
-    def write_job(schedule: str) -> None:
-        write(tmp_path / "etc", {"jobs": {"a": {"command": "a", "schedule": schedule, "dkron": {"ephemeral": True}}}})
-
-    write_job("0 1 * * *")
+async def test_a_finished_ephemeral_job_stays(node: ApiNode, tmp_path: Path) -> None:
+    write(tmp_path / "etc", {"jobs": {"a": {"command": "a", "schedule": "0 1 * * *", "dkron": {"ephemeral": True}}}})
     one = directory(node, tmp_path / "etc")
     async with running(one):
         await eventually(lambda: one.report.state is SourceState.APPLIED)
         stored = node.mirror.jobs["a"]
         await node.state("a", spent=True)
         # If the leader deleted the job, the next reading would create it again, and it would run twice.
-        assert (await node.catalog.jobs.delete_ephemeral({"a": stored.value.created})).keys() == {"a"}
-        write_job("0 2 * * *")
-        await eventually(lambda: one.report.problems)
-        assert "has succeeded" in one.report.problems[0]
+        assert (await node.catalog.jobs.delete_ephemeral({"a": stored.value.since})).keys() == {"a"}
         assert node.mirror.jobs["a"] == stored

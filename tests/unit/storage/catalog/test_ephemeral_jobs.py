@@ -52,7 +52,7 @@ async def test_a_job_that_another_server_has_just_changed_does_not_keep_the_othe
 
         store.commit = after_an_edit
         assert await jobs.delete_ephemeral({"changed": NOW, "done": NOW}) == {}
-        assert not mirror.jobs
+        assert mirror.jobs.keys() == {"changed"}
 
 
 async def test_a_job_that_is_no_longer_ephemeral_stays() -> None:
