@@ -232,7 +232,7 @@ def _describe_timing(job: Job, start: TimeNs, end: TimeNs, show: TimeFormatter) 
         return f"The job starts on {show(job.starts_at)}"
     if job.expires_at is not None and start > job.expires_at:
         return f"The job expired on {show(job.expires_at)}"
-    if not job.schedules and job.schedule.strip().lower() in ("", "@manually"):
+    if job.runs_only_on_request:
         return "The job only runs when someone starts it"
     if readable_schedule(job) is None:
         return "This server can't read the job's schedule"

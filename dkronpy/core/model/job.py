@@ -306,6 +306,16 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
         """Whether the leader follows the job's schedule."""
         return not (self.disabled or self.parent_job or self.depends_on is not None or self.awaits_cutover)
 
+    @property
+    def runs_only_on_request(self) -> bool:
+        """Whether the job has neither a schedule nor parents."""
+        return not (self.schedules or self.parents) and self.schedule.strip().lower() in ("", "@manually")
+
+    def is_in_period(self, time: TimeNs) -> bool:
+        """Return whether a time lies between the job's `starts_at` and `expires_at`."""
+        has_begun = self.starts_at is None or time >= self.starts_at
+        return has_begun and (self.expires_at is None or time <= self.expires_at)
+
     def to_document(self, before: Job | None = None) -> dict[str, Any]:
         """Return the definition without secret options, but mark the secrets that differ from those in `before`."""
         document = super().to_document()
@@ -383,7 +393,7 @@ def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str,
         yield "schedule", "is missing: write one such as @every 10s or 0 30 2 * * *, or name a parent_job"
     if job.parent_job and job.depends_on is not None:
         yield "depends_on", "can't be combined with parent_job: set parent_job to null, and name all parents here"
-    runs_untriggered = bool(job.schedules or job.parents) or job.schedule.strip().lower() not in ("", "@manually")
+    runs_untriggered = not job.runs_only_on_request
     envs = [entry.env for entry in job.schedules]
     yield from find_parameter_problems(job.parameters, needs_defaults=runs_untriggered, schedule_envs=envs)
 

@@ -185,6 +185,8 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The problem of the newest run, if it differs from `problem`."""
     overdue: bool = False
     """Whether one of its runs was late or took too long."""
+    final: bool = False
+    """Whether the job has had its last run before `count` reached the number in `notify.after`."""
     blocked_by: str = ""
     """The broken ancestor job that kept this job from running. There is no failed run then, only `detail`."""
     relapse: bool = False

@@ -92,9 +92,7 @@ def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now
         return Reason.PAUSED
     if scheduler.exclusions.find(job, at) is not None:
         return Reason.EXCLUDED
-    begun = job.starts_at is None or at >= job.starts_at
-    expired = job.expires_at is not None and at > job.expires_at
-    if not begun or expired or job.disabled:
+    if job.disabled or not job.is_in_period(at):
         return Reason.DISABLED
     late = now - record.at
     if not record.is_planned or late < ON_TIME_TOLERANCE_NS:

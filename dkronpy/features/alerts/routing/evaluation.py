@@ -20,6 +20,7 @@ from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.routing.blocked import with_blocked_outage
+from dkronpy.features.alerts.routing.next_run import ON_REQUEST, NextRuns
 from dkronpy.features.alerts.state import recipients
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_NS, is_flap, update_flapping
@@ -121,11 +122,13 @@ class JobEvaluation:
         for receiver, entry in self._log.items():
             if 0 < outage.continues <= entry.about:
                 self._log[receiver] = replace(entry, about=outage.due)
+        if not (outage.ended or meets_threshold(self._job, outage, self._now) or self._may_reach_threshold()):
+            outage = replace(outage, final=True)
         is_notifiable = meets_threshold(self._job, outage, self._now)
         flapping = update_flapping(self.state.flapping, outage, self._now) if is_notifiable else self.state.flapping
         if flapping and flapping.is_active and outage.ended and self._has_reached(flapping.failed + FLAPPING_WINDOW_NS):
             flapping = replace(flapping, ended=outage.ended)
-        self.state = replace(self.state, flapping=flapping)
+        self.state = replace(self.state, outage=outage, flapping=flapping)
         self.watched = not outage.ended and self._job.name in self._scheduler.dependents
         if is_notifiable and flapping is not None and not self._urgent and is_flap(flapping, outage, self._now):
             self._notify_flapping(outage, flapping)
@@ -136,6 +139,16 @@ class JobEvaluation:
         else:
             self.watched = True
             self._evaluate_at(outage.since + self._job.notify.min_outage_duration)
+
+    def _may_reach_threshold(self) -> bool:
+        """Return whether the outage can still reach `notify.after`, which takes further runs if that is a number."""
+        if self._job.notify.min_outage_duration:
+            return True
+        next_run = NextRuns(self._scheduler).of_job(self._job.name)
+        if next_run is not None and next_run < ON_REQUEST:
+            # A run that is skipped or killed causes no evaluation, and it may be the last one.
+            self._evaluate_at(next_run + MESSAGE_SPACING_NS)
+        return next_run is not None
 
     def _has_reached(self, time: TimeNs) -> bool:
         """Return whether `time` has come. If not, schedule another evaluation for then."""

@@ -22,9 +22,10 @@ def meets_threshold(job: Job, outage: Outage, now: TimeNs) -> bool:
     notify = job.notify
     problems = {outage.problem, outage.newest}
     # The number of failures is ignored for problems that the next run won't fix: a run that hangs or waits, or a run
-    # that can't start although no node is away.
+    # that can't start although no node is away. It is also ignored if there is no next run.
     cannot_start = OutageKind.MISSED in problems and not (outage.node or outage.blocked_by or job.is_external)
-    stuck = not outage.ended and (cannot_start or outage.overdue or outage.problem in SLOW_OUTAGE_KINDS)
+    is_slow = outage.overdue or outage.problem in SLOW_OUTAGE_KINDS
+    stuck = not outage.ended and (cannot_start or is_slow or outage.final)
     lasted = not notify.min_outage_duration or (outage.ended or now) >= outage.since + notify.min_outage_duration
     return lasted and (stuck or outage.count >= notify.min_failures)
 

@@ -1,0 +1,148 @@
+"""A job that has had its last run is reported, although it will never have as many bad runs as a rule asks for."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.dependency import Dependency, Parent, RequiredParents
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.outage import NotifySettings, Urgency
+from dkronpy.core.values.units import HOUR, MINUTE, SECOND
+from dkronpy.features.alerts.state.timing import meets_threshold
+from tests.simulation.features.test_on_call import OnCall
+
+START = 1_800_000_000 * SECOND
+ONCE = "@at 2027-01-15T08:05:00Z"
+TWICE = "DTSTART:20270115T080500Z RRULE:FREQ=MINUTELY;INTERVAL=5;COUNT=2"
+THIRD = NotifySettings(after="3")
+
+
+def cluster(*parents: Job, **fields: Any) -> OnCall:
+    """Return a cluster at 8:00 whose job `call` fails, and asks for three failures in a row."""
+    world = OnCall()
+    world.failing["call"] = ""
+    for job in (*parents, Job("call", **{"notify": THIRD, **fields})):
+        world.put(job)
+    return world
+
+
+@pytest.mark.parametrize(
+    ("fields", "last_minute"),
+    [
+        ({"schedule": ONCE}, 5),
+        ({"schedule": ONCE, "ephemeral": True}, 5),
+        ({"schedule": "@after 2027-01-15T08:05:00Z <PT2H"}, 5),
+        ({"schedule": TWICE}, 10),
+        ({"schedule": "@every 5m", "expires_at": START + 12 * MINUTE}, 10),
+        ({"parent_job": "first"}, 10),
+        ({"parent_job": "second"}, 10),
+        ({"depends_on": Dependency((Parent("first"), Parent("often")))}, 10),
+    ],
+)
+def test_the_failure_of_a_last_run_is_reported(fields: dict[str, Any], last_minute: int) -> None:
+    parents = Job("first", schedule=TWICE), Job("second", parent_job="first"), Job("often", schedule="@every 5m")
+    world = cluster(*parents, **fields)
+    world.run(last_minute * MINUTE)
+    assert world.news() == []
+    world.run(2 * MINUTE)
+    assert world.news() == ["call fails"]
+    assert meets_threshold(world.store.jobs["call"], world.store.states["call"].outage, world.now)  # for the metrics
+    world.crash()
+    world.run(HOUR)
+    world.failing.clear()
+    world.trigger("call")
+    world.run(2 * MINUTE)
+    assert world.news() == ["call fails", "call works"]
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"schedule": "@manually"},
+        {"schedule": "@at 2028-01-01T00:00:00Z"},
+        {"parent_job": "by-hand"},
+        {"parent_job": "disabled"},
+        {"depends_on": Dependency((Parent("once"), Parent("daily")), require=RequiredParents.ANY)},
+        {"depends_on": Dependency((Parent("once"), Parent("daily")))},
+    ],
+)
+def test_the_count_applies_while_a_further_run_may_come(fields: dict[str, Any]) -> None:
+    schedules = {"by-hand": "@manually", "disabled": "@daily", "once": ONCE, "daily": "@daily"}
+    world = cluster(
+        *(Job(name, schedule=text, disabled=name == "disabled") for name, text in schedules.items()), **fields
+    )
+    world.trigger("call")
+    world.run(HOUR)
+    assert world.store.states["call"].outage.is_broken()
+    assert world.news() == []
+
+
+def test_an_ephemeral_job_without_a_schedule_has_only_one_run() -> None:
+    world = cluster(schedule="@manually", ephemeral=True)
+    world.trigger("call")
+    world.run(2 * MINUTE)
+    assert world.news() == ["call fails"]
+
+
+def test_a_last_run_that_waits_in_vain_for_its_node_is_reported() -> None:
+    world = cluster(schedule=ONCE, grace=2 * HOUR, wait_for_target=MINUTE)
+    world.drained.add("n1")
+    world.run(8 * MINUTE)
+    assert world.news() == ["call fails"]
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_a_last_run_that_has_not_ended_may_still_succeed(is_killed: bool) -> None:
+    world = cluster(schedule=TWICE)
+    world.run(9 * MINUTE)
+    world.failing.clear()
+    world.duration = 1000 * HOUR
+    world.run(HOUR)
+    assert world.news() == []
+    [key] = running = world.nodes["n1"].running
+    if is_killed:
+        world.kill(key, by="anna")
+    else:
+        running[key] = world.now
+    world.run(16 * MINUTE)
+    assert world.news() == ["call fails"] * is_killed
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"schedule": TWICE, "blackouts": (Blackout(start=START + 6 * MINUTE, end=START + HOUR),)},
+        {"parent_job": "often", "expires_at": START + 7 * MINUTE},
+    ],
+)
+def test_a_failure_is_reported_once_the_remaining_runs_are_skipped(fields: dict[str, Any]) -> None:
+    world = cluster(Job("often", schedule="@every 5m"), **fields)
+    world.run(26 * MINUTE)
+    assert world.news() == ["call fails"]
+
+
+def test_an_edit_can_make_a_failed_run_the_last_one() -> None:
+    world = cluster(schedule="@every 5m")
+    world.run(8 * MINUTE)
+    world.put(replace(world.store.jobs["call"], expires_at=world.now))
+    world.run(2 * MINUTE)
+    assert world.news() == ["call fails"]
+
+
+def test_an_urgent_job_is_reported_if_its_one_time_parent_fails() -> None:
+    world = cluster(Job("once", schedule=ONCE), parent_job="once", notify=replace(THIRD, level=Urgency.URGENT))
+    world.failing["once"] = ""
+    world.run(7 * MINUTE)
+    assert world.news() == ["call fails, once fails"]
+
+
+def test_a_duration_still_applies_to_a_last_run() -> None:
+    world = cluster(schedule=ONCE, notify=NotifySettings(after="20m"))
+    world.run(24 * MINUTE)
+    assert world.news() == []
+    world.run(3 * MINUTE)
+    assert world.news() == ["call fails"]
