@@ -13,7 +13,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import NotifySettings, Urgency
 from dkronpy.core.values.units import HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.state.timing import meets_threshold
-from tests.simulation.features.test_on_call import OnCall
+from tests.simulation.features.test_on_call import URGENT, OnCall
 
 START = 1_800_000_000 * SECOND
 ONCE = "@at 2027-01-15T08:05:00Z"
@@ -146,3 +146,25 @@ def test_a_duration_still_applies_to_a_last_run() -> None:
     assert world.news() == []
     world.run(3 * MINUTE)
     assert world.news() == ["call fails"]
+
+
+@pytest.mark.parametrize(
+    ("schedule", "fields", "news"),
+    [
+        (ONCE, {}, ["call fails"]),
+        ("5 8 * * *", {}, []),
+        ("5 8 * * *", {"notify": URGENT}, ["call fails"]),
+        ("5 8 * * *", {"notify": URGENT, "expires_at": START}, []),
+        ("5 8 * * *", {"notify": URGENT, "starts_at": START + HOUR}, []),
+    ],
+)
+def test_a_pause_skips_a_dependent_job(schedule: str, fields: dict[str, Any], news: list[str]) -> None:
+    world = cluster(Job("first", schedule=schedule, timezone="UTC"), parent_job="first", **fields)
+    world.duration = 1000 * HOUR
+    world.run(6 * MINUTE)
+    world.pause(on=True)
+    [key] = running = world.nodes["n1"].running
+    running[key] = world.now + SECOND
+    world.run(2 * MINUTE)
+    assert [one.reason for one in world.history.values() if one.job == "call"] == ["paused"]
+    assert world.news() == news

@@ -23,6 +23,7 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import next_fire
 from dkronpy.core.values.units import SECOND, TimeNs, format_whole_seconds
+from dkronpy.features.alerts.routing.next_run import NextRuns
 from dkronpy.features.alerts.state import patterns
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_FAILURES, flapping_problem
@@ -302,7 +303,7 @@ def record_pause_skip(alerts: AlertState, state: JobState, job: Job, result: Exe
     pause = scheduler.pause
     if pause is None or (pause.find(result.fire) or pause).restored or job.is_external:
         return state  # the fires ran outside this cluster
-    if job.disabled or scheduler.exclusions.find(job, result.fire) is not None:
+    if job.disabled or not job.is_in_period(result.fire) or scheduler.exclusions.find(job, result.fire) is not None:
         return state  # the fires would not have run anyway
     matters = alerts.scheduler.is_urgent(job) or _is_last_fire(scheduler, job, result)
     return _record_skip(alerts, state, job, result, "all scheduling was paused") if matters else state
@@ -315,6 +316,9 @@ def _record_skip(alerts: AlertState, state: JobState, job: Job, result: Executio
 
 
 def _is_last_fire(scheduler: SchedulerState, job: Job, result: Execution) -> bool:
+    """Return whether no automatic run follows this one. A dependent job's fires are the triggers by its parents."""
+    if result.trigger is Trigger.PARENT:
+        return NextRuns(scheduler).after_parents(job) is None
     schedule = scheduler.schedule(job) if result.trigger is Trigger.SCHEDULE and job.is_scheduled else None
     return schedule is not None and next_fire(job, schedule, max(result.fire, result.last)) is None
 
