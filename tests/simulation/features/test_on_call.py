@@ -489,6 +489,32 @@ def test_the_incident_of_a_job_that_is_gone_is_closed(*, deleted: bool) -> None:
     assert ("sync" in world.store.states, world.store.silences) == (not deleted, {})
 
 
+@pytest.mark.parametrize("to", [("shop",), ("shop", "pager")])
+def test_a_job_that_replaces_a_broken_one_inherits_neither_its_incident_nor_its_receivers(to: tuple[str, ...]) -> None:
+    world = OnCall()
+    world.channel("shop")
+    world.channel("pager", apprise=PAGER)
+    world.fail_once("sync", notify=NotifySettings(to=("ops", "pager")))
+    world.run(HOUR)
+    world.delete("sync")
+    world.now += SECOND
+    world.fail_once("sync", notify=NotifySettings(to=to, escalate=Escalation(30 * MINUTE, ("ops",))))
+    assert world.news("pager") == ["sync fails", "sync fails" if "pager" in to else "sync closed"]
+    assert [one.subjects[0].anew for _, one in world.received if one.channel == "pager"] == [False, "pager" in to]
+    world.failing.clear()
+    world.trigger("sync")
+    world.run(2 * MINUTE)
+    assert (world.news(), world.news("shop")) == (["sync fails"], ["sync fails", "sync works"])
+
+
+def test_the_leader_forgets_a_job_that_is_deleted_before_its_threshold() -> None:
+    world = OnCall()
+    world.fail_once("sync", notify=NotifySettings(after="3"))
+    world.delete("sync")
+    world.run(2 * MINUTE)
+    assert world.alerts.pending.open_jobs == world.alerts.pending.watched_jobs == set()
+
+
 def renamed_while_broken() -> OnCall:
     world = escalating()
     store = world.store

@@ -53,6 +53,8 @@ class JobEvaluation:
         """Whether the job's next failure needs another evaluation, for its own sake or for its dependents."""
         self._log: dict[RecipientKey, NotifiedRecipient] = {}
         self._opened_as = ""
+        self._closed: set[RecipientKey] = set()
+        """The paging services whose incident this evaluation has closed."""
 
     def run(self) -> None:
         known = self._load_log()
@@ -65,6 +67,7 @@ class JobEvaluation:
         if self.state.outage is None:
             self._close_incidents()
         else:
+            self._forget_predecessor(self.state.outage)
             self._evaluate_outage(self.state.outage)
         trend = self._notify_trend(known.trend)
         new = NotificationLog(tuple(self._log.values()), trend, self._opened_as)
@@ -216,15 +219,26 @@ class JobEvaluation:
 
     def _close_incidents(self) -> None:
         """Close the incidents of a job that was disabled or deleted."""
-        now = self._now
         if (last := self._last_outage) is not None:  # An ephemeral job has succeeded, and gets no later evaluation.
             self._notify_ended(replace(last, due=min(last.due, self._batch.id), relapse=False), None)
             self.watched = False
-        for receiver, entry in self._log.items():
-            if self._outbox.channel(receiver[0]).keeps_incidents:
-                outage = Outage(OutageKind.FAILED, min(entry.since, now), now, ended=now, recovery_due=now)
-                self._add_to_batch(receiver, replace(self._make_subject(outage), occasion=NotificationReason.CLOSED))
-        self._log = {}
+        for receiver in list(self._log):
+            self._close_incident(receiver)
+
+    def _forget_predecessor(self, outage: Outage) -> None:
+        """Close the incidents of a deleted job with the same name. Its receivers may belong to another team."""
+        for receiver, entry in list(self._log.items()):
+            if entry.said < self._job.created and entry.about != outage.due:
+                self._close_incident(receiver)
+
+    def _close_incident(self, receiver: RecipientKey) -> None:
+        """Remove a receiver from the log. Only a paging service gets a message about that."""
+        now = self._now
+        entry = self._log.pop(receiver)
+        if self._outbox.channel(receiver[0]).keeps_incidents:
+            outage = Outage(OutageKind.FAILED, min(entry.since, now), now, ended=now, recovery_due=now)
+            self._add_to_batch(receiver, replace(self._make_subject(outage), occasion=NotificationReason.CLOSED))
+            self._closed.add(receiver)
 
     def _notify_trend(self, known: TimeNs) -> TimeNs:
         """Report on the next morning that the job keeps getting slower. `known` and the result are the times when the
@@ -321,7 +335,8 @@ class JobEvaluation:
         old = self._log.get(receiver)
         now = self._batch.began
         if self._is_subscribed(subject.outage):
-            anew = old is not None and about not in (0, old.about)
+            # This message replaces one of the same batch that would have closed the incident.
+            anew = receiver in self._closed or (old is not None and about not in (0, old.about))
             silenced_by = "" if old is None else old.by
             self._add_to_batch(receiver, replace(subject, occasion=occasion, by=silenced_by, anew=anew))
         if old is not None and bool(old.about) == bool(about):

@@ -39,7 +39,7 @@ class AlertObserver(PlanObserver):
             if outage is not None and outage.ended and (was_notified or pending.is_pending(outage)):
                 self.alerts.finished_jobs[name] = finished, outage
                 pending.add((name,), scheduler.now)
-        if state.is_broken_or_flapping or was_notified or name in pending.awaiting_success:
+        if state.is_broken_or_flapping or was_notified or name in pending.open_jobs or name in pending.awaiting_success:
             pending.add((name,), scheduler.now)
         if job is not None and job.parents:  # a broken ancestor may block the job, or inherit its urgency
             pending.add(sorted(one for one in pending.watched_jobs if one in scheduler.dependents), scheduler.now)
