@@ -539,6 +539,17 @@ def test_a_job_that_reuses_a_name_has_an_incident_of_its_own() -> None:
     assert keys[0] == keys[2] != keys[1] == keys[3]
 
 
+def test_a_short_lived_job_that_reuses_a_name_leaves_no_state_behind() -> None:
+    world = renamed_while_broken()
+    world.store.edits.clear()
+    world.put(Job("sync", schedule="@manually"))
+    world.trigger("sync")
+    world.run(30 * SECOND)
+    world.delete("sync")
+    world.run(10 * MINUTE)
+    assert "sync" not in world.store.states
+
+
 def test_the_incident_of_a_renamed_job_is_closed_under_its_old_name() -> None:
     world = renamed_while_broken()
     world.run(3 * HOUR)

@@ -70,7 +70,7 @@ class JobEvaluation:
             self._forget_predecessor(self.state.outage)
             self._evaluate_outage(self.state.outage)
         trend = self._notify_trend(known.trend)
-        new = NotificationLog(tuple(self._log.values()), trend, self._opened_as)
+        new = NotificationLog(tuple(self._log.values()), trend, self._opened_as if self._log else "")
         stored_log = self.state.told
         # An unchanged log is also written if it was never stored, or was stored by a batch that did not complete.
         is_stale = len(new.heard) > 0 if stored_log is None else stored_log.round > self._pending.last_batch_id
