@@ -41,7 +41,7 @@ class PlanObserver:
         return state
 
     def on_skipped(self, state: JobState, job: Job, result: Execution) -> JobState:
-        """Handle an automatic run that is skipped, for example because of a pause or an overlap."""
+        """Handle an automatic or planned run that is skipped, for example because of a pause or an overlap."""
         return state
 
     def on_superseded(self, state: JobState, job: Job, result: Execution) -> JobState:

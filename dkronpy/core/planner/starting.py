@@ -249,7 +249,7 @@ def _record_without_running(scheduler: SchedulerState, step: Step, result: Execu
     step.results.append((result, None))
     if result.counts_as_missed:
         count_missed(scheduler, step, result)
-    elif result.trigger not in USER_TRIGGERS and (job := scheduler.current(result.job)) is not None:
+    elif (result.trigger not in USER_TRIGGERS or result.is_planned) and (job := scheduler.current(result.job)):
         before = scheduler.state(job.name)
         state = scheduler.observer.on_skipped(before, job, result)
         if state is not before:

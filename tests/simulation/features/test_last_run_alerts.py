@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import Dependency, Parent, RequiredParents
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.model.outage import NotifySettings, Urgency
 from dkronpy.core.values.units import HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.state.timing import meets_threshold
@@ -168,3 +168,26 @@ def test_a_pause_skips_a_dependent_job(schedule: str, fields: dict[str, Any], ne
     world.run(2 * MINUTE)
     assert [one.reason for one in world.history.values() if one.job == "call"] == ["paused"]
     assert world.news() == news
+
+
+@pytest.mark.parametrize("reason", ["paused", "overlap"])
+def test_a_delayed_run_that_is_skipped_is_reported(reason: str) -> None:
+    world = cluster(schedule="@manually", concurrency=Concurrency.FORBID)
+    world.duration = 1000 * HOUR
+    world.trigger("call")
+    world.trigger("call", at=START + 5 * MINUTE)
+    world.run(MINUTE)
+    world.trigger("call")  # The user sees at once that this run is skipped.
+    world.run(3 * MINUTE)
+    world.pause(on=reason == "paused")
+    assert world.news() == []
+    world.run(3 * MINUTE)
+    assert [one.reason for one in world.history.values()] == ["overlap", reason]
+    assert world.news() == ["call fails"]
+
+
+def test_a_delayed_run_that_a_user_cancels_is_not_reported() -> None:
+    world = cluster(schedule="@manually")
+    world.cancel("call", world.trigger("call", at=START + 5 * MINUTE))
+    world.run(10 * MINUTE)
+    assert ([one.reason for one in world.history.values()], world.news()) == (["cancelled"], [])

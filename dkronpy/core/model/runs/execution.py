@@ -403,6 +403,11 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.state is ExecutionState.SUCCESS
 
     @property
+    def is_planned(self) -> bool:
+        """Whether the run was requested for a future time."""
+        return self.origin is not None and 0 < self.origin.asked < self.fire
+
+    @property
     def is_recalled(self) -> bool:
         """Whether the node had already run this execution, and only remembered its final state."""
         return self.error.startswith(RECALLED_ERROR)

@@ -298,18 +298,20 @@ def record_overlap_skip(alerts: AlertState, state: JobState, job: Job, result: E
 
 def record_pause_skip(alerts: AlertState, state: JobState, job: Job, result: Execution) -> JobState:
     """Return the job's state after fires that were skipped because the cluster is paused. Users expect such skips, so
-    they only count for urgent jobs and for a job's last fire."""
+    they only count for urgent jobs and for runs that no later one makes up for."""
     scheduler = alerts.scheduler
     pause = scheduler.pause
     if pause is None or (pause.find(result.fire) or pause).restored or job.is_external:
         return state  # the fires ran outside this cluster
     if job.disabled or not job.is_in_period(result.fire) or scheduler.exclusions.find(job, result.fire) is not None:
         return state  # the fires would not have run anyway
-    matters = alerts.scheduler.is_urgent(job) or _is_last_fire(scheduler, job, result)
+    matters = alerts.scheduler.is_urgent(job) or result.is_planned or _is_last_fire(scheduler, job, result)
     return _record_skip(alerts, state, job, result, "all scheduling was paused") if matters else state
 
 
 def _record_skip(alerts: AlertState, state: JobState, job: Job, result: Execution, why: str) -> JobState:
+    if result.is_planned:
+        return record_missed_run(alerts, state, job, result, f"a delayed run was skipped: {why}")
     if _is_last_fire(alerts.scheduler, job, result):
         return record_missed_run(alerts, state, job, result, f"its last scheduled run was skipped: {why}")
     return record_displaced_run(alerts, state, job, result, "skipped", why)
