@@ -191,3 +191,13 @@ def test_a_delayed_run_that_a_user_cancels_is_not_reported() -> None:
     world.cancel("call", world.trigger("call", at=START + 5 * MINUTE))
     world.run(10 * MINUTE)
     assert ([one.reason for one in world.history.values()], world.news()) == (["cancelled"], [])
+
+
+@pytest.mark.parametrize(("expires_at", "news"), [(START, []), (START + 7 * MINUTE, ["call fails"])])
+def test_a_parent_no_longer_blocks_a_job_that_has_expired(expires_at: int, news: list[str]) -> None:
+    notify = NotifySettings(to=("shop",), every=HOUR)
+    world = cluster(Job("often", schedule="@every 5m"), parent_job="often", expires_at=expires_at, notify=notify)
+    world.channel("shop")
+    world.failing["often"] = ""
+    world.run(3 * HOUR, tick=MINUTE)
+    assert world.news("shop") == news

@@ -5,6 +5,7 @@ receivers that the ancestor lacks."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 from typing import Final
 
@@ -53,10 +54,11 @@ def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
     # An outage of the job's own scheduled runs takes precedence once it is worth a notification.
     if old is not None and not (old.blocked_by or old.by_hand) and meets_threshold(job, old, now):
         return state
+    expiry = job.expires_at or math.inf  # after that, the job would not run anyway
     blockages = [
         _blocked_outage(name, cause, state, due)
         for name in sorted(_find_blockers(alerts, job))
-        if (cause := alerts.scheduler.state(name).outage) is not None and cause.noticed >= state.status_group
+        if (cause := alerts.scheduler.state(name).outage) and state.status_group <= cause.noticed <= expiry
     ]
     if not blockages:
         return state
