@@ -505,6 +505,18 @@ def test_a_job_that_replaces_a_broken_one_inherits_neither_its_incident_nor_its_
     world.trigger("sync")
     world.run(2 * MINUTE)
     assert (world.news(), world.news("shop")) == (["sync fails"], ["sync fails", "sync works"])
+    assert world.news("pager")[2:] == ["sync works"] * ("pager" in to)
+
+
+@pytest.mark.parametrize("results", ["x", "x...x...x"])
+def test_a_job_that_a_standby_copied_after_its_alert_is_not_reported_again(results: str) -> None:
+    world = hourly()
+    play(world, "sync", results)
+    known = world.news()
+    world.store.jobs["sync"] = msgspec.structs.replace(world.store.jobs["sync"], created=world.now)
+    world.crash()
+    world.run(10 * MINUTE)
+    assert world.news() == known
 
 
 def test_the_leader_forgets_a_job_that_is_deleted_before_its_threshold() -> None:

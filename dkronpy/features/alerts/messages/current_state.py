@@ -39,6 +39,8 @@ class SubjectRefresher:
             return SubjectFacts(self._refresh_alarm(subject), presence=presence)
         state = mirror.states.get(subject.name)
         job = get_job_definition(mirror, subject.name)
+        if job is not None and _is_about_predecessor(subject, job, None if state is None else state.value.outage):
+            return SubjectFacts(subject)
         relapsed = False
         if state is not None and (newest := state.value.outage) is not None and subject.trend is None:
             if not subject.ended:
@@ -74,6 +76,12 @@ class SubjectRefresher:
             for subject in notification.value.subjects
             if subject.outage.ended and subject.outage.problem is OutageKind.FAULT
         }
+
+
+def _is_about_predecessor(subject: NotificationSubject, job: Job, newest: Outage | None) -> bool:
+    """Return whether the subject is about a deleted job with the same name. The time alone doesn't show that, because a
+    standby's copy of a job may have been created during its outage."""
+    return subject.outage.due < job.created and (newest is None or newest.since != subject.outage.since)
 
 
 def _end_if_succeeded(subject: NotificationSubject, state: JobState) -> NotificationSubject:

@@ -228,7 +228,9 @@ class JobEvaluation:
     def _forget_predecessor(self, outage: Outage) -> None:
         """Close the incidents of a deleted job with the same name. Its receivers may belong to another team."""
         for receiver, entry in list(self._log.items()):
-            if entry.said < self._job.created and entry.about != outage.due:
+            # A standby's copy of a job may also be newer than the log, which then matches the job's state.
+            is_current = entry.about == outage.due or self.state.flapping is not None
+            if entry.said < self._job.created and not is_current:
                 self._close_incident(receiver)
 
     def _close_incident(self, receiver: RecipientKey) -> None:

@@ -283,7 +283,8 @@ class Outbox:
         notification = self.notifications.get(id)
         if notification is None or not notification.sent:
             return
-        recovered = [subject.name for subject in notification.subjects if subject.ended]
+        ended = (subject for subject in notification.subjects if subject.ended)
+        recovered = [subject.name for subject in ended if subject.occasion is not NotificationReason.CLOSED]
         outages = {name: states[name].outage for name in recovered if name in states}
         if names := tuple(name for name, outage in outages.items() if outage and outage.is_broken(notification.ended)):
             self._put(id, replace(notification, broken_again=names))

@@ -97,6 +97,22 @@ async def test_a_job_that_no_longer_runs_does_not_still_fail() -> None:
     assert "The job is disabled now." in said
 
 
+async def test_a_message_that_waited_says_nothing_about_a_new_job_with_the_same_name() -> None:
+    world = World()
+    world.job("x", since=NOW + MINUTE)
+    world.state(failed("x", since=NOW + MINUTE), ended=NOW + 2 * MINUTE)
+    said = await world.text(failed("x"))
+    assert said.startswith("x failed\n")
+    assert "The job has been deleted since." in said
+
+
+async def test_a_job_that_a_standby_copied_during_its_outage_is_still_the_same_job() -> None:
+    world = World()
+    world.job("x", since=NOW + MINUTE)
+    world.state(failed("x"))
+    assert "deleted" not in await world.text(failed("x"), reminder=True)
+
+
 async def test_an_unusual_run_ends_a_failure() -> None:
     world = World()
     world.state(failed("x", problem=OutageKind.UNUSUAL, since=NOW))
