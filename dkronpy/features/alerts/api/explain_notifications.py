@@ -17,6 +17,7 @@ from dkronpy.core.model.outage import NotificationReason, NotifyEvent, Outage, O
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, TimeNs
 from dkronpy.features.alerts.messages.message import pluralize, to_sentence
@@ -306,6 +307,8 @@ class NotificationExplainer:
         streak = self._records.streak
         if job is None or not streak.runs:
             return None
+        if job.notify.min_failures > 1 and self._records.due and not streak.ended and self._may_be_last_run(job):
+            return None  # the leader has yet to find out whether the number applies
         due_at = streak.since + job.notify.min_outage_duration
         # The required number of failures is ignored for problems that the next run won't fix. For a run that never
         # started, only the absence of a message proves that the number was applied.
@@ -318,6 +321,12 @@ class NotificationExplainer:
         else:
             return None
         return ChannelVerdict(NotifiedState.NOT_TOLD, f"The job had notify.after: {job.notify.after}, and {words}.")
+
+    def _may_be_last_run(self, job: Job) -> bool:
+        if job.runs_only_on_request:
+            return job.ephemeral
+        schedule = readable_schedule(job)
+        return schedule is None or next_fire(job, schedule, self._records.now) is None
 
     def _explain_not_due(self) -> ChannelVerdict | None:
         due = self._records.due

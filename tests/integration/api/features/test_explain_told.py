@@ -223,6 +223,17 @@ async def test_no_channel_a_later_one_and_messages_that_are_gone(story: Story) -
     assert await story.told() == Mentions("ops unknown: … gone")
 
 
+@pytest.mark.parametrize(
+    ("schedule", "words"),
+    [(f"@at {format_rfc3339(at(0))}", "waiting: … not due yet"), ("@hourly", "so far"), ("@manually", "so far")],
+)
+async def test_a_count_does_not_hold_back_the_message_about_a_last_run(story: Story, schedule: str, words: str) -> None:
+    await story.call("PATCH", "jobs/job1", schedule=schedule, notify={"after": "3"})
+    await story.run(0)
+    await story.node.state("job1", outage=outage(due=at(3)))
+    assert await story.told() == Mentions(words)
+
+
 async def test_a_blocked_job(story: Story) -> None:
     await create(story.api, "load")
     await story.call("PATCH", "jobs/job1", parent_job="load")
