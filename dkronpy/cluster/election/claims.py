@@ -209,8 +209,8 @@ async def write_back_runs(store: Store, keys: Keys, mirror: Mirror, epoch: Versi
         return
     repairs = [operation async for operations in cooperatively(rollback.plan_repairs()) for operation in operations]
     guards = [Guard(keys.epoch(), epoch.revision)]
-    for batch in split_into_commits(repairs):
-        await store.commit(guards, batch)
-    # The cursor comes last. If this ends halfway, the next leader writes the rest.
-    await mirror.wait_for_revision(await store.commit(guards, [Put(keys.cursor(), encode(rollback.cursor))]))
+    revision = 0
+    for batch in split_into_commits(repairs):  # If this ends halfway, the next leader writes the rest.
+        revision = await store.commit(guards, batch)
+    await mirror.wait_for_revision(revision)
     log.warning("the store was restored to an older state: %d records were brought up to date", len(repairs))

@@ -234,6 +234,33 @@ def test_fires_of_a_job_that_was_adopted_after_the_snapshot_are_not_repeated() -
     run(main())
 
 
+def test_an_ephemeral_job_that_has_deleted_itself_since_the_snapshot_stays_finished() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        await servers.wait_for_leader()
+        data = servers.data
+        is_finished = {"succeeded": True, "deleted-by-a-user": False}
+        for name in is_finished:
+            job = Job(name, 4, ephemeral=True)
+            data.commit([], [Put(KEYS.job(name), encode(job)), Put(KEYS.state(name), encode(JobState(adopted=4)))])
+        data.commit([], [Put(KEYS.cursor(), encode(Cursor(5, "z", 7)))])
+        snapshot, revision = dict(data.entries), data.revision
+        for name, kept in is_finished.items():
+            data.commit([], [Delete(KEYS.job(name)), Put(KEYS.state(name), encode(JobState(8, purge=8, kept=kept)))])
+        data.commit([], [Put(KEYS.cursor(), encode(Cursor(10, "z", 12)))])
+        await asyncio.sleep(10)
+        led = servers.terms[-1][2]
+        await servers.restore(snapshot, revision)
+        await servers.until(lambda: servers.leader() and servers.terms[-1][2] > led, 15)
+        states = {name: KEYS.state.decode(data.entries[KEYS.state(name)].value) for name in is_finished}
+        assert {name: state.spent for name, state in states.items()} == is_finished
+        await asyncio.sleep(1)
+        assert [server.mirror.rollback for server in servers.servers.values()] == [None] * 3, "a copy takes memory"
+        await servers.close()
+
+    run(main())
+
+
 def test_nothing_is_written_back_once_another_server_has_led() -> None:
     async def main() -> None:
         store = MemoryStore()
