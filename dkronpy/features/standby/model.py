@@ -185,7 +185,7 @@ def must_step_down(pairing: Pairing, peer: PairingStatus) -> bool:
 
 
 def step_down(
-    pairing: Pairing, peer: PairingStatus, changed_at: Mapping[str, TimeNs], now: TimeNs, revision: int = 0
+    pairing: Pairing, peer: PairingStatus, changed_at: Mapping[str, TimeNs], now: TimeNs, revision: int
 ) -> Pairing:
     """Return the pairing record with which an active cluster becomes the standby. `changed_at` has the time of each
     job's last edit or rename, as of the store's `revision`."""

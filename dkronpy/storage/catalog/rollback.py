@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
@@ -25,6 +25,10 @@ from dkronpy.storage.catalog.tables import MirrorTables
 from dkronpy.storage.store.contract import Delete, Operation, Put
 
 _Value = TypeVar("_Value")
+_STATUS_FIELDS: Final = ("status", "status_group", "status_time", "status_for_past", "check")
+_ALERT_FIELDS: Final = ("outage", "flapping", "told", "pace", *_STATUS_FIELDS)
+"""Without these, an incident that was opened since the snapshot would never be closed, and a closed one would return.
+Counters stay as they are in the snapshot, like the history."""
 
 
 class StoreRollback:
@@ -115,7 +119,10 @@ class StoreRollback:
         job = self._mirror.definitions.get(name)
         if job is None or job is not self._jobs.get(name):
             return True
-        return job.depends_on is not None or name in self._notable or name in self._backfills
+        return job.depends_on is not None or name in self._backfills or self._is_notable(name, name)
+
+    def _is_notable(self, name: str, last_name: str) -> bool:
+        return name in self._mirror.notable_states or last_name in self._notable
 
     def _with_decided_fires(self, name: str, last_name: str, cursor: Cursor, *, is_pending: bool) -> JobState:
         """Return the job's stored state with what `cursor` doesn't say about its fires. A job `is_pending` if the store
@@ -150,13 +157,16 @@ class StoreRollback:
     def _repair_state(
         self, name: str, last_name: str, state: JobState, reversals: Sequence[Rename]
     ) -> Iterator[Operation]:
-        """Write this state, with the job's backfill, its parents' waiting runs and an ephemeral job's success."""
+        """Write this state, with the job's backfill and alerts, its parents' waiting runs, and whether it is spent."""
         job = self._mirror.definitions.get(name)
         last = self._last_state(last_name)
         if job is not None and job.ephemeral and last.kept and job.created <= last.purge:
             state = replace(state, spent=True)  # The job has succeeded and deleted itself.
-        elif self._is_same_job(name, last_name):
-            state = replace(state, met=_renamed(last, reversals, Rename.state).met, spent=last.spent)
+        elif last_name in self._jobs and self._is_same_job(name, last_name):
+            last = _renamed(last, reversals, Rename.state)
+            state = replace(state, met=last.met, spent=last.spent)
+            if self._is_notable(name, last_name):
+                state = replace(state, **{field: getattr(last, field) for field in _ALERT_FIELDS})
             if state.backfill != last.backfill and (backfill := self._backfills.get(last_name)) is not None:
                 yield Put(self._keys.backfill(name), encode(backfill.value))
                 state = replace(state, backfill=last.backfill)

@@ -9,7 +9,8 @@ import pytest
 
 from dkronpy.cluster.election.claims import OutdatedEpochError, claim_leadership, write_back_runs
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.model.job_state import EarlyFires, JobState
+from dkronpy.core.model.job_state import EarlyFires, JobState, JobStatus
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress, Cursor, RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.timing.backlog import find_undecided_ranges
@@ -256,6 +257,33 @@ def test_an_ephemeral_job_that_has_deleted_itself_since_the_snapshot_stays_finis
         assert {name: state.spent for name, state in states.items()} == is_finished
         await asyncio.sleep(1)
         assert [server.mirror.rollback for server in servers.servers.values()] == [None] * 3, "a copy takes memory"
+        await servers.close()
+
+    run(main())
+
+
+def test_outages_that_began_or_ended_since_the_snapshot_are_written_back() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        await servers.wait_for_leader()
+        data = servers.data
+        good = JobState(adopted=4, status=JobStatus.SUCCESS)
+        bad = JobState(adopted=4, status=JobStatus.FAILED, outage=Outage(OutageKind.FAILED, 5, 5))
+
+        def commit(number: int, states: dict[str, JobState]) -> None:
+            puts = [Put(KEYS.state(name), encode(state)) for name, state in states.items()]
+            data.commit([], [*puts, Put(KEYS.cursor(), encode(Cursor(number, "z", number)))])
+
+        last = {"breaks": bad, "recovers": good}
+        data.commit([], [Put(KEYS.job(name), encode(Job(name, 4))) for name in last])
+        commit(7, {"breaks": good, "recovers": bad})
+        snapshot, revision = dict(data.entries), data.revision
+        commit(12, last)
+        await asyncio.sleep(10)
+        led = servers.terms[-1][2]
+        await servers.restore(snapshot, revision)
+        await servers.until(lambda: servers.leader() and servers.terms[-1][2] > led, 15)
+        assert {name: KEYS.state.decode(data.entries[KEYS.state(name)].value) for name in last} == last
         await servers.close()
 
     run(main())

@@ -38,7 +38,7 @@ def test_a_planned_switch_waits_until_the_other_leader_has_stopped() -> None:
     assert not must_step_down(EAST, rules.status_to_send(WEST, NOW))
     claim = rules.status_to_send(ASKED, NOW)
     assert must_step_down(EAST, claim)
-    east = step_down(EAST, claim, {}, NOW)
+    east = step_down(EAST, claim, {}, NOW, 0)
     assert rules.should_copy(ASKED, PairingStatus.of(east))
     waiting = rules.apply_response(ASKED, bulletin(east), CopyResult(), NOW)
     assert waiting.standby
@@ -138,7 +138,7 @@ def test_a_cluster_that_is_set_up_again_can_stand_by() -> None:
 
 def test_jobs_that_were_written_after_the_last_copy_are_noted() -> None:
     jobs = {"copied": WEST.copied, "late": WEST.copied + 1}
-    assert step_down(EAST, PairingStatus.of(WEST), jobs, NOW).unseen == ("late",)
+    assert step_down(EAST, PairingStatus.of(WEST), jobs, NOW, 0).unseen == ("late",)
 
 
 def test_the_position_leaves_out_a_backlog_and_never_goes_back() -> None:
