@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import AdoptionProgress, EarlyFires, JobState
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.planner.state.rename import Rename, RenameStage, follow_renames
+from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.planner.timing.backlog import TimeRange, find_undecided_ranges, sweep_ranges
 from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
@@ -99,14 +99,14 @@ class StoreRollback:
         keys = self._keys
         runs = self._mirror.run_records.copy()
         for (last_name, group), last_run in self._runs.items():
-            name = follow_renames(reversals, last_name, 0)
+            name = _find_restored_name(last_name, reversals)
             run = _renamed(last_run, reversals, Rename.run)
             stored = runs.pop((name, group), None)
             if self._is_same_job(name, last_name) if stored is None else stored.value != run:
                 yield Put(keys.run(name, group), encode(run))
         triggers = self._mirror.triggers.copy()
         for (last_name, group), trigger in self._triggers.items():
-            name = follow_renames(reversals, last_name, 0)
+            name = _find_restored_name(last_name, reversals)
             if triggers.pop((name, group), None) is None and self._is_same_job(name, last_name):
                 yield Put(keys.trigger(name, group), encode(_renamed(trigger, reversals, Rename.trigger)))
         yield from (Delete(keys.run(name, group)) for name, group in runs if group <= self._known_until)
@@ -184,6 +184,13 @@ def _renamed(value: _Value, renames: Iterable[Rename], apply: Callable[[Rename, 
     for rename in renames:
         value = apply(rename, value)
     return value
+
+
+def _find_restored_name(name: str, reversals: Sequence[Rename]) -> str:
+    """Return the name that a job has in the snapshot, or "" if it has since taken over a renamed job's name."""
+    for reversal in reversals:
+        name = "" if name == reversal.new else reversal.name(name)
+    return name
 
 
 def _without_names(cursor: Cursor) -> Cursor:
