@@ -191,6 +191,9 @@ class Transport:
         except _CONNECTION_ERRORS as error:
             self._connection.close()
             raise unreachable(self.url, self._timeout, error, self._tls) from error
+        except BaseException:  # After an interruption, such as Ctrl-C, the next request would get this one's response.
+            self._connection.close()
+            raise
 
 
 class Stream:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import signal
 import socket
+import threading
 from collections.abc import Iterator
 
 import pytest
@@ -114,6 +116,29 @@ def test_a_read_is_retried_if_the_kept_connection_was_closed(server: FakeServer,
     with pytest.raises(Unreachable):
         client.toggle_job("a")  # the server may have done it, so it is not sent twice
     assert len(server.seen("POST")) == 0
+
+
+def test_the_response_to_an_interrupted_request_is_not_taken_for_the_next(server: FakeServer, client: Client) -> None:
+    interrupted = threading.Event()
+    caller = threading.get_ident()
+
+    def interrupt(_: Request) -> Answer:
+        signal.pthread_kill(caller, signal.SIGUSR1)
+        interrupted.wait(5)
+        return Answer(make_job("slow"))
+
+    server.on("GET", "/v1/jobs/slow", interrupt)
+    server.on("GET", "/v1/jobs/a", make_job("a"))
+    client.job("a")
+    previous = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            client.job("slow")
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
+        interrupted.set()
+
+    assert client.job("a")["name"] == "a"
 
 
 def test_a_broken_answer_is_an_error(server: FakeServer, client: Client) -> None:
