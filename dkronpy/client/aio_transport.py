@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from typing import Any, Final
 
 from aiohttp import ClientError, ClientResponse, ClientSession, ClientTimeout, TCPConnector
+from yarl import URL
 
 from dkronpy.client.tls import context
 from dkronpy.client.transport import EventParser, check, checked_url, decode_response, headers_for, unreachable
@@ -59,11 +60,13 @@ class AsyncTransport:
         data = body if raw else None
         try:
             async with self._get_session().request(
-                method, self.url + path, params=query, data=data, json=None if raw else body, headers=headers
+                method, self._build_url(path), params=query, data=data, json=None if raw else body, headers=headers
             ) as response:
                 content = await response.read()
         except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error, self._tls) from error
+        if response.method != method:  # A redirect has turned the write into a GET, so nothing was written.
+            check(response.history[0].status, response.history[0].reason, b"")
         self.replayed = response.headers.get("Idempotent-Replayed") == "true"
         self.stale_since = response.headers.get("X-Stale-Since")
         result = decode_response(self.url, response.status, response.reason, content, fine)
@@ -73,7 +76,7 @@ class AsyncTransport:
     async def stream(self, path: str, query: Mapping[str, str], accept: str) -> AsyncGenerator[AsyncStream]:
         """Open a streamed response."""
         try:
-            response = await self._get_session().get(self.url + path, params=query, headers={"Accept": accept})
+            response = await self._get_session().get(self._build_url(path), params=query, headers={"Accept": accept})
             refusal = await response.read() if response.status != 200 else b""
         except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error, self._tls) from error
@@ -94,6 +97,11 @@ class AsyncTransport:
             return await response.content.readany()
         except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error) from error
+
+    def _build_url(self, path: str) -> URL:
+        """Keep the path as it is. aiohttp would resolve an argument such as `..`, and so call another route."""
+        base = URL(self.url)
+        return base.with_path(base.raw_path.rstrip("/") + path, encoded=True)
 
     def _get_session(self) -> ClientSession:
         if self._session is None:

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 import dkronpy.client
-from dkronpy.client import AsyncClient, Chunk, Client, Conflict, NotFound, Piece, Unavailable, Unreachable
+from dkronpy.client import AsyncClient, Chunk, Client, Conflict, NotFound, Piece, Refused, Unavailable, Unreachable
 from tests.support.outside.fake_api import Answer, FakeServer, Request, make_execution, make_job, make_run, problem
 
 ROOT = Path(__file__).parents[4]
@@ -48,6 +48,28 @@ assert "aiohttp" in sys.modules
     subprocess.run([sys.executable, "-c", program], check=True)
     with pytest.raises(AttributeError, match="no attribute 'Nothing'"):
         dkronpy.client.Nothing  # noqa: B018
+
+
+async def test_dots_in_an_argument_do_not_lead_to_another_route(server: FakeServer) -> None:
+    async with AsyncClient(server.url + "/büro a/") as client:
+        with pytest.raises(NotFound):
+            await client.cancel_trigger("a", "..")
+        with pytest.raises(NotFound):
+            await client.jobs({"search": "ä &+%20"})
+    assert [(request.path, request.query) for request in server.requests] == [
+        ("/b%C3%BCro%20a/v1/jobs/a/triggers/..", {}),
+        ("/b%C3%BCro%20a/v1/jobs", {"search": "ä &+%20"}),
+    ]
+
+
+async def test_a_write_that_a_redirect_turns_into_a_read_is_an_error(server: FakeServer) -> None:
+    for method in ("GET", "POST"):
+        server.on(method, "/v1/pause", Answer(b"", 301, {"Location": "/new/v1/pause"}))
+    server.on("GET", "/new/v1/pause", {"paused": False})
+    async with AsyncClient(server.url) as client:
+        assert await client.paused() == {"paused": False}
+        with pytest.raises(Refused, match="301 Moved Permanently"):
+            await client.pause()
 
 
 async def test_jobs(server: FakeServer) -> None:
