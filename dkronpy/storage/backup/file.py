@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import gzip
 import hashlib
 import os
@@ -80,6 +81,8 @@ class BackupWriter:
     jobs may contain secrets. Raises BackupError."""
 
     def __init__(self, path: Path) -> None:
+        if _is_special_file(path):
+            raise BackupError(f"{path} is not a regular file: name a file to write the backup to")
         self._path = path
         self._temp_path = path.with_name(f"{path.name}.part")
         self._checksum = hashlib.sha256()
@@ -87,7 +90,11 @@ class BackupWriter:
 
     def __enter__(self) -> Self:
         try:
-            self._raw = os.fdopen(os.open(self._temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb")
+            self._raw = os.fdopen(os.open(self._temp_path, os.O_WRONLY | os.O_CREAT, 0o600), "wb")
+            if _is_locked_by_another(self._raw):
+                self._raw.close()
+                raise BackupError(f"another backup is being written to {self._path}: wait for it, or name another file")
+            self._raw.truncate()
         except OSError as error:
             raise BackupError(f"can't write {self._temp_path}: {error.strerror}") from error
         self._file = gzip.GzipFile(self._path.name, "wb", 6, self._raw)
@@ -119,6 +126,22 @@ class BackupWriter:
         with suppress(OSError), self._raw:  # On a full disk, closing repeats the write that has failed.
             self._file.close()
         self._temp_path.unlink(missing_ok=True)
+
+
+def _is_special_file(path: Path) -> bool:
+    """Return whether moving a file to the path would destroy something, such as /dev/null or the link /dev/stdout."""
+    if os.path.islink(path) and path.readlink().is_relative_to("/proc"):
+        return True
+    return os.path.exists(path) and not os.path.isfile(path)
+
+
+def _is_locked_by_another(file: BufferedIOBase) -> bool:
+    """Lock a file until it is closed, and return whether another writer was first."""
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)  # Some network drives have no locks, but must still take backups.
+    return False
 
 
 def _build_trailer(counts: Counter[type], sha256: str) -> BackupTrailer:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import os
 import random
 import resource
 import stat
@@ -61,6 +62,36 @@ def test_an_interrupted_backup_keeps_the_previous_one(tmp_path: Path) -> None:
         writer.write(LINES[0])
     assert list(read_backup(path)) == LINES
     assert list(tmp_path.iterdir()) == [path]
+
+
+def test_only_a_regular_file_is_replaced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    os.mkfifo("pipe")
+    with Path("redirected").open("wb") as redirected:
+        Path("stdout").symlink_to(f"/proc/self/fd/{redirected.fileno()}")  # as /dev/stdout is
+        for name in (".", "pipe", "stdout"):
+            with pytest.raises(BackupError, match="is not a regular file"):
+                write(Path(name))
+    assert Path("pipe").is_fifo()
+    assert Path("stdout").is_symlink()
+
+
+def test_a_second_backup_does_not_damage_one_that_is_being_written(tmp_path: Path) -> None:
+    path = tmp_path / "backup"
+    large = BackupValue("large", random.Random(1).randbytes(300_000))  # too large to stay in a buffer
+    with BackupWriter(path) as writer:
+        writer.write(LINES[0])
+        writer.write(large)
+        with pytest.raises(BackupError, match="another backup"):
+            write(path)
+        writer.finish()
+    assert list(read_backup(path)) == [LINES[0], large]
+
+
+def test_the_remains_of_a_killed_backup_are_overwritten(tmp_path: Path) -> None:
+    (tmp_path / "backup.part").write_bytes(b"x" * 100_000)
+    write(tmp_path / "backup")
+    assert list(read_backup(tmp_path / "backup")) == LINES
 
 
 def test_a_full_disk_is_reported_and_leaves_nothing_behind(tmp_path: Path) -> None:
