@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import io
+import selectors
 import socket
 from collections.abc import Mapping
 from io import BufferedReader
@@ -64,7 +65,7 @@ class Connection:
             if "\r" in value or "\n" in value:
                 raise ValueError(f"the header {name} contains a line break")
         head = "".join(f"{name}: {value}\r\n" for name, value in all_headers.items())
-        if self._socket_and_reader is None or not self.kept:
+        if self._socket_and_reader is None or not self.kept or _is_closed_by_server(self._socket_and_reader[0]):
             self.close()
             connected = self._connect()
             self._socket_and_reader = connected, connected.makefile("rb")
@@ -88,6 +89,13 @@ class Connection:
         except BaseException:
             connected.close()
             raise
+
+
+def _is_closed_by_server(idle: socket.socket) -> bool:
+    """Return whether a restart or a proxy has ended an idle connection. Otherwise there is nothing to read."""
+    with selectors.DefaultSelector() as selector:
+        selector.register(idle, selectors.EVENT_READ)
+        return bool(selector.select(0))
 
 
 class _ResponseHeaders(dict[str, str]):

@@ -147,7 +147,7 @@ class Transport:
         try:
             response, content = self._exchange(method, target, data, all_headers)
         except Unreachable:
-            # The server may have closed the idle connection. Only a GET is safe to repeat on a new one.
+            # The server may just have closed the idle connection. Only a GET is safe to repeat on a new one.
             if not is_reused or method != "GET":
                 raise
             response, content = self._exchange(method, target, data, all_headers)

@@ -6,6 +6,7 @@ import signal
 import socket
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -107,15 +108,30 @@ def test_a_silent_server_times_out() -> None:
     client.close()
 
 
-def test_a_read_is_retried_if_the_kept_connection_was_closed(server: FakeServer, client: Client) -> None:
-    closing = {"Connection": ""}  # the fake server closes without notice
-    server.on("GET", "/v1/members", Answer([], headers=closing))
-    server.on("POST", "/v1/jobs/a/toggle", make_job("a"))
+def test_only_a_read_is_retried_if_the_kept_connection_breaks(server: FakeServer, client: Client) -> None:
+    answers = iter([Answer([]), Answer([], cut=1), Answer([])])
+    server.on("GET", "/v1/members", lambda _: next(answers))
+    server.on("POST", "/v1/jobs/a/toggle", Answer(make_job("a"), cut=1))
 
     assert [client.members(), client.members()] == [[], []]
     with pytest.raises(Unreachable):
         client.toggle_job("a")  # the server may have done it, so it is not sent twice
-    assert len(server.seen("POST")) == 0
+    assert len(server.seen("POST")) == 1
+
+
+def test_a_write_succeeds_after_the_server_has_closed_the_idle_connection() -> None:
+    def answer_once() -> None:
+        with listener.accept()[0] as peer:
+            peer.recv(4096)
+            peer.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
+        listener.settimeout(5)
+        with Client(f"http://127.0.0.1:{listener.getsockname()[1]}") as client:
+            for _ in range(2):
+                closed = pool.submit(answer_once)
+                assert client.delete_job("a") == {}
+                closed.result()
 
 
 def test_the_response_to_an_interrupted_request_is_not_taken_for_the_next(server: FakeServer, client: Client) -> None:
