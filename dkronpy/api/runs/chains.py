@@ -82,6 +82,7 @@ class ChainRoutes(ContextResource, tag="executions"):
         chain = await RelatedRunReader(self._context).read_chain(name, group)
         self._context.check_not_moving(group, name, *(() if chain is None else chain.steps))
         if chain is None:
+            self._context.require_job(name)
             raise no_run(name, id)
         visibility = self._visibility_of(request)
         steps = [step for step in chain.steps.values() if await self._may_see(request, step)]

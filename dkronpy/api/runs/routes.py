@@ -84,6 +84,7 @@ class RunRoutes(ContextResource, tag="executions"):
             found = await self._find(name, group)
         self._context.check_not_moving(group, name)
         if found is None:
+            self._context.require_job(name)
             raise no_run(name, id)
         tail = output_tail(limit(), len(found))
         shown = await allows_run(self._context, request, Permission.OUTPUT, name, group)

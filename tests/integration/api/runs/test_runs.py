@@ -178,7 +178,14 @@ async def test_a_run_that_another_server_has_just_stored(
     assert (await request)["state"] == "waiting"
 
 
-@pytest.mark.parametrize("path", ["job1/runs/5", "job1/runs/x", f"job1/runs/{2**63}", "job1/runs/0", "%FF%00/runs/5"])
+@pytest.mark.parametrize("path", ["job1/runs/5", "job1/runs/x", f"job1/runs/{2**63}", "job1/runs/0"])
 async def test_there_is_no_such_run(api: TestClient, path: str) -> None:
     await create(api)
     assert "has no run" in await problem(await api.get(f"/v1/jobs/{path}"), 404)
+
+
+@pytest.mark.parametrize("path", ["job1/runs/5", "job1/runs/5/chain", "%FF%00/runs/5"])
+async def test_the_run_of_a_deleted_job_is_missing_because_the_job_is(api: TestClient, path: str) -> None:
+    await create(api)
+    await api.delete("/v1/jobs/job1")
+    assert "there is no job" in await problem(await api.get(f"/v1/jobs/{path}"), 404)
