@@ -470,7 +470,8 @@ class ExecutionManager(ExecutionListener):
             elif execution.accepted.process:
                 self.supervisor.adopt(execution, same_boot=pending[execution.id].boot_id == self._boot_id)
             else:
-                error = f"{describe_runner_death(death_cause)} during the request"
+                # The journal doesn't say whether the call was still waiting for its host.
+                error = f"{describe_runner_death(death_cause)} before or during the request"
                 self.on_finished(execution, ExecutionState.LOST, error=error)
         self.supervisor.poll()
         self.flush_journal()

@@ -166,7 +166,7 @@ async def test_an_http_execution_is_lost_with_its_runner(agent: Agent, url: str)
     ended = agent.status(key).ended
     assert ended is not None
     assert ended.state is ExecutionState.LOST
-    assert "during the request" in ended.error
+    assert "before or during the request" in ended.error
     assert ended.tail == f"begun\ndkron: {ended.error}\n".encode()
 
 
