@@ -36,7 +36,7 @@ from dkronpy.core.options.shell import SHELL_DESCRIPTION, find_lookalike_char, f
 from dkronpy.core.planner.dkron_compat import amend_dkron_job, lowercase_keys
 from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.planner.timing.exclusions import blackout_spans
-from dkronpy.core.planner.timing.fires import compile_schedule
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.schedule.mistakes import find_schedule_mistakes
@@ -111,7 +111,8 @@ def validate_job(
         _, errors = validate_timing(job)
         yield from dict.fromkeys((*unreadable, *errors))  # an unknown time zone is in both
         if not errors and (problem := describe_past_schedule(job, old, now)):
-            yield "schedule", problem
+            may_have_run = job.ephemeral and old is None
+            yield "schedule", f"{problem}, or leave the job out if it has already run" if may_have_run else problem
         yield from _reference_errors(job, calendars, channels)
         if secrets is not None and may_have_references(job):
             used = find_job_secrets(job)
@@ -279,8 +280,18 @@ def find_warnings(job: Job) -> list[tuple[str, str]]:
     return [(field, message) for field, message in _find_mistakes(job) if field not in job.intended]
 
 
+def _period_excludes_all_fires(job: Job) -> bool:
+    if not job.is_scheduled or (job.starts_at is None and job.expires_at is None):
+        return False
+    schedule = readable_schedule(job)
+    return schedule is not None and next_fire(job, schedule, 0) is None and schedule.next(0) is not None
+
+
 def _find_mistakes(job: Job) -> list[tuple[str, str]]:
     warnings = [*find_schedule_mistakes(job), *find_plaintext_secrets(job)]
+    if _period_excludes_all_fires(job):
+        problem = "has no fire within starts_at and expires_at, so it never starts the job"
+        warnings.append(("schedule", f"{problem}: change the schedule or these times"))
     for key, tag in job.tags.items():
         if has_zero_count(tag):
             fix = "write a count from 1, or set disabled"

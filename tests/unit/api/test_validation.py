@@ -128,6 +128,32 @@ def test_warns_of_likely_mistakes_in_a_command(config: dict[str, Any], found: st
     assert [message == Mentions(found or "") for _, message in warnings] == [True] * bool(found)
 
 
+@pytest.mark.parametrize(
+    ("fields", "warned"),
+    [
+        ({"starts_at": "2050-01-01T00:00:01Z"}, True),
+        ({"expires_at": "2049-12-31T23:59:59Z"}, True),
+        ({"starts_at": "2050-01-01T00:00:00Z"}, False),
+        ({"expires_at": "2050-01-01T00:00:00Z"}, False),
+        ({"expires_at": "2050-01-01T00:00:00Z", "spread": "24h"}, True),
+        ({"expires_at": "2049-01-01T00:00:00Z", "schedules": [{"schedule": "@daily"}]}, False),
+        ({"expires_at": "2049-01-01T00:00:00Z", "schedule": "@manually"}, False),
+        ({"starts_at": "2049-02-01T00:00:00Z", "expires_at": "2049-03-01T00:00:00Z", "schedule": "@yearly"}, True),
+    ],
+)
+def test_warns_of_a_schedule_without_a_fire_in_the_jobs_period(fields: dict[str, Any], warned: bool) -> None:
+    job = validate_job({**JOB, "schedule": "@at 2050-01-01T00:00:00Z", **fields}, now=0)
+    assert find_warnings(job) == [("schedule", Mentions("starts_at … expires_at"))] * warned
+
+
+@pytest.mark.parametrize("ephemeral", [True, False])
+def test_an_ephemeral_job_in_the_past_may_have_run_already(ephemeral: bool) -> None:
+    with pytest.raises(SpecError) as refusal:
+        validate_job({**JOB, "schedule": "@at 1970-01-01T00:00:01Z", "ephemeral": ephemeral}, now=2 * SECOND)
+    [(field, message)] = refusal.value.errors
+    assert (field, "has already run" in message) == ("schedule", ephemeral)
+
+
 @pytest.fixture
 def box() -> None:
     types = {"env": OptionType.MAP, "mem_limit": OptionType.SIZE, "command": OptionType.TEXT}
