@@ -59,7 +59,10 @@ ensure_venv() { # LOCK_FILE...
     venv_holds "$@" && return
     mkdir -p "$root/.cache"
     exec 9>"$root/.cache/venv.lock"
-    flock 9
+    if ! flock -n 9; then
+        printf '%s: waiting for another command that is installing .venv ...\n' "${0##*/}" >&2
+        flock 9
+    fi
     if ! venv_holds "$@"; then
         printf '%s: installing %s into .venv ...\n' "${0##*/}" "$*" >&2
         fill_venv "$@" >&2 || die "could not make $venv; what went wrong stands above"

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
+import select
 import shutil
 import subprocess
 import sys
@@ -31,3 +33,16 @@ def test_a_path_can_have_letters_that_the_locale_lacks(tmp_path):
     )
     assert found.returncode == 0, found.stderr
     assert found.stdout.strip() == ascii(str(checkout / "dkronpy" / "__init__.py"))
+
+
+def test_a_command_says_that_it_waits_for_another_installation(tmp_path):
+    (tmp_path / ".cache").mkdir()
+    script = f'root=$PWD; . "{ROOT}/.ci/venv.sh"; fill_venv() {{ :; }}; ensure_venv'
+    with (tmp_path / ".cache" / "venv.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with subprocess.Popen(["sh", "-euc", script], cwd=tmp_path, stderr=subprocess.PIPE, text=True) as waiting:
+            has_spoken = select.select([waiting.stderr], [], [], 10)[0]
+            lock.close()
+            _, said = waiting.communicate()
+    assert has_spoken
+    assert (waiting.returncode, "waiting for another command" in said) == (0, True)
