@@ -199,7 +199,12 @@ def await_run(context: CommandContext, arguments: Namespace, group: int) -> int:
         code = follow_to_end(context, arguments.name, group)
         _print_next_steps(context, arguments.name, group, failed=code != ExitCode.OK)
         return code
-    run = context.client.wait(arguments.name, group)
+    try:
+        run = context.client.wait(arguments.name, group)
+    except KeyboardInterrupt:
+        follow = f"dkron job logs {arguments.name} --run {group} --follow"
+        context.note(f"\ndkron: the run of {arguments.name} was not cancelled\n  Follow it: {follow}")
+        raise
     context.output.print_rows(run["executions"], build_execution_listing(datetime.now(UTC)), "")
     return ExitCode.OK if run["success"] else ExitCode.RUN_FAILED
 

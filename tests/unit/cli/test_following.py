@@ -106,6 +106,20 @@ def test_ctrl_c_says_how_to_end_the_run(
     assert result.err.endswith(f": {advice}\n")
 
 
+def test_ctrl_c_during_a_wait_says_that_the_run_is_not_cancelled(
+    dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("dkronpy.client.Client.wait", interrupt)
+    run_server(server, [])
+    result = dkron("job", "run", "a", "--wait")
+
+    assert result.code == 130
+    assert result.err.endswith("was not cancelled\n  Follow it: dkron job logs a --run 5 --follow\n")
+
+
 @pytest.mark.parametrize(
     ("run", "code"),
     [
