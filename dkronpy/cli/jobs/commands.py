@@ -23,7 +23,7 @@ from dkronpy.cli.jobs.details import (
     note_set,
 )
 from dkronpy.cli.jobs.schedules import build_fire_listing
-from dkronpy.client import Conflict, NotFound
+from dkronpy.client import ClientError, Conflict, NotFound
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution, Explanation, Job, NearbyFire
@@ -185,6 +185,7 @@ def show_job(context: CommandContext, arguments: Namespace) -> None:
 
 def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.cli.base.unfinished_runs import note_deleted
+    from dkronpy.util.plain_text import join_names
 
     deleted: list[Job] = []
 
@@ -194,6 +195,10 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
 
     try:
         context.output.print_each(map(delete, arguments.names), lambda job: f"Deleted job {job['name']}.")
+    except ClientError as error:
+        if remaining := arguments.names[len(deleted) + 1 :]:
+            error.add_note(f"The later jobs were not deleted: {join_names(remaining)}")
+        raise
     finally:
         for job in deleted:
             if job.get("running"):

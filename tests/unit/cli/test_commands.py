@@ -356,6 +356,7 @@ def test_deleting_stops_at_a_missing_job(dkron: Dkron, server: FakeServer) -> No
     assert (result.code, result.out) == (3, "Deleted job a.\n")
     assert [request.path for request in server.requests if request.method == "DELETE"] == ["/v1/jobs/a", "/v1/jobs/b"]
     assert re.findall("dkron execution kill (.*)", result.err) == ["a 5-1-n1"]
+    assert "later jobs were not deleted: c\n" in result.err
 
 
 def test_taking_a_job_over(dkron: Dkron, server: FakeServer) -> None:
