@@ -25,7 +25,6 @@ from dkronpy.core.model.requests import TokenSpec
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.writers.accounts import all_roles
 
 # ---- /v1/roles: what the holders of tokens, and members of the identity provider's groups, may do.
@@ -256,7 +255,7 @@ class AccountRoutes(ContextResource, tag="access"):
 
     def _jobs_with_readable_pings(self, accesses: list[Access]) -> list[str]:
         """Return the jobs whose ping URLs somebody with these roles can read."""
-        jobs = (get_job_definition(self._mirror, name) for name in sorted(self._mirror.pings))
+        jobs = (self._mirror.definitions.get(name) for name in sorted(self._mirror.pings))
         external = (job for job in jobs if job is not None and job.is_external)
         return [job.name for job in external if any(one.allows(Permission.EDIT, job.name, job) for one in accesses)]
 

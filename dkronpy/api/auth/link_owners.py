@@ -22,7 +22,6 @@ from dkronpy.cluster.config import TokenScope
 from dkronpy.core.model.auth.credentials import AuthMethod, Link, LinkOwner, TokenRecord, UserRecord
 from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Permission, find_env_refusals
 from dkronpy.core.values.environment import find_secret_names
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.logs import FirstFailureLogger
 from dkronpy.util.periodic import run_periodically
@@ -110,7 +109,7 @@ class LinkOwners(ContextUser):
         access = self._access_or_reason(owner, link.by)
         if isinstance(access, str):
             return access
-        if (definition := get_job_definition(self._mirror, job)) is None:
+        if (definition := self._mirror.definitions.get(job)) is None:
             return "the job was deleted"
         if not access.allows(Permission.RUN, job, definition):
             return f"the roles of {link.by} no longer allow running the job"

@@ -18,7 +18,6 @@ from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.fields import SpecError
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import find_new_name, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
@@ -102,7 +101,7 @@ def subject_of_roles(mirror: Mirror, name: str) -> tuple[str, Job | None]:
     """Return the name and the definition that a role must cover. For a trial, these are the unsaved job's."""
     if is_trial(name) and (tried := tried_definition(state_of(mirror, name))) is not None:
         return tried.name, tried
-    return name, get_job_definition(mirror, name)
+    return name, mirror.definitions.get(name)
 
 
 def require_writable(request: web.Request, old: Job | None, new: Job) -> Job:

@@ -42,7 +42,6 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.document import diff_documents
 from dkronpy.core.values.fields import SpecError
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError, OwnedByDirectoryError
 from dkronpy.storage.store.contract import StoreError
@@ -208,7 +207,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         """Refuse what the caller can't do. The limits of roles are not checked for a caller who may only read."""
         name = plan.job.name
         writes = plan.action != "unchanged" and caller(request).access.allows(Permission.EDIT)
-        if writes and (errors := scope.refusals(get_job_definition(self._mirror, name), plan.job)):
+        if writes and (errors := scope.refusals(self._mirror.definitions.get(name), plan.job)):
             plan.give_up("refused", str(SpecError([*errors])))
             # Refusals in dry runs are audited, too, because commands begin with a dry run and stop if it fails.
             if audited:

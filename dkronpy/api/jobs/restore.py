@@ -28,7 +28,6 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.requests import BackupSet, parse_counters
 from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.values.fields import SpecError, parse_document
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
@@ -68,7 +67,7 @@ class JobBackup:
         self._batches = self._order_jobs(mirror)
 
     def _add(self, item: object, mirror: Mirror) -> None:
-        old = get_job_definition(mirror, validation.name_in(item) or "")
+        old = mirror.definitions.get(validation.name_in(item) or "")
         # `@at` may be in the past, because the backup may contain jobs that have already fired.
         if self._strict and isinstance(item, dict):  # no release has checked the processors of a backup
             validation.validate_job({**item, "processors": None}, now=0, old=old)
@@ -76,7 +75,7 @@ class JobBackup:
         counters = parse_counters(item)
         if job.name in self.jobs:
             raise SpecError([("name", "appears twice in the backup")])
-        old = get_job_definition(mirror, job.name)  # A name that was too long has been shortened.
+        old = mirror.definitions.get(job.name)  # A name that was too long has been shortened.
         if old is not None and old.source:
             raise OwnedByDirectoryError.job(old)
         self.jobs[job.name] = replace(job, **asdict(parse_document(BackupSet, item)))

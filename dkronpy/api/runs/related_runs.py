@@ -20,7 +20,6 @@ from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.related_runs.chain_progress import ChainProgress, StepRun
 from dkronpy.core.related_runs.reruns import RunSeries
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, TimeNs
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.history.contract import ExecutionQuery
 
@@ -71,7 +70,7 @@ class RelatedRunReader(ContextUser):
         in_store = self._copy_from_mirror(met.keys())
         await self._history.catch_up()
         for step in met:
-            job = get_job_definition(self._mirror, step) or finished.get(step) or Job(name=step)
+            job = self._mirror.definitions.get(step) or finished.get(step) or Job(name=step)
             runs = {run.group: run for run in (ancestry.get(step), start) if run is not None and run.job == step}
             runs |= await self._search(chain, job, since, MAX_SEARCHED_EXECUTIONS // len(met))
             runs |= {run.group: _with_earlier_attempts(run, runs.get(run.group)) for run in in_store[step]}

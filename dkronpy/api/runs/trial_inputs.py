@@ -16,7 +16,6 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ExecutionState, ParentRun
 from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_record
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.rules import FAILED_STATES
 
@@ -58,7 +57,7 @@ class TrialInputs(ContextUser):
         for group in dict.fromkeys(execution.group for execution in executions):
             run = await RelatedRunReader(self._context).read_run(parent.job, group)
             if run is not None and run.is_complete and parent.on.is_met(success=run.succeeded):
-                return as_parent_run(run, get_job_definition(self._mirror, parent.job))
+                return as_parent_run(run, self._mirror.definitions.get(parent.job))
         return None
 
 

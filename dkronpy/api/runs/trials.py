@@ -24,7 +24,6 @@ from dkronpy.core.model.records import IdempotentRequest
 from dkronpy.core.model.requests import parse_trigger, to_trigger
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.options.later_options import RELEASES_UP_TO_0_3
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.writing import check_startable
 
 _VALUES: Final = {"type": "object", "nullable": True, "description": "Values of the job's parameters."}
@@ -62,7 +61,7 @@ class TrialRoutes(ContextResource, tag="jobs"):
         scope = self._context.scope(request)
         validate = job_validator(self._context, request, scope, None if stored is None else stored.value)
         job = validate({**data, "schedule": data.get("schedule") or "@manually"})
-        raise_refusals(scope.refusals(get_job_definition(self._mirror, job.name), job))
+        raise_refusals(scope.refusals(self._mirror.definitions.get(job.name), job))
         spec = parse_trigger({"type": "trial", "parameters": data.get("values")})
         usable = self._context.usable_secrets(request)
         trigger = to_trigger(spec, job.parameters, now=self._now(), by=author_of(request), usable_secrets=usable)

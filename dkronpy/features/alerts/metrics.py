@@ -5,7 +5,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import Final, TypeAlias
 
 from prometheus_client.core import GaugeMetricFamily
@@ -24,7 +23,6 @@ from dkronpy.features.alerts.state.silences import find_active_silence
 from dkronpy.features.alerts.state.timing import meets_threshold
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.caches import ActiveSilences, SilenceCache
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
@@ -79,7 +77,7 @@ def job_health_gauges(
             # The leader only counts an outage as flapping when its notification is due. Without this call, each short
             # outage of a flapping job would be exported as a new failure until then.
             flapping = update_flapping(flapping, outage, now)
-            urgent = is_urgent(job, partial(get_job_definition, mirror), mirror.dependents)
+            urgent = is_urgent(job, mirror.definitions.get, mirror.dependents)
             if urgent or not is_flap(flapping, outage, now):
                 broken.add_metric((name, level, outage.problem.value), max(now - outage.since, 0) / SECOND)
         if flapping is not None and flapping.is_active:

@@ -29,7 +29,6 @@ from dkronpy.features.migration.kinds import TAKEOVER
 from dkronpy.features.migration.model.takeover import DkronTakeoverState, RaftLogPosition
 from dkronpy.features.migration.sources.dkron.data.directory import DkronData, is_data_dir, read_data_dir
 from dkronpy.features.migration.sources.dkron.importer import convert_dump, read_time_field
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.writing import JobError, Writer
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import StoreError
@@ -212,7 +211,7 @@ class DkronTakeover(Writer):
     def _without_nodes(self, names: Iterable[str]) -> list[str]:
         """Return the jobs that should run, but whose tags no node has."""
         nodes = self._host.nodes()
-        jobs = (job for name in names if (job := get_job_definition(self._mirror, name)) and not job.disabled)
+        jobs = (job for name in names if (job := self._mirror.definitions.get(name)) and not job.disabled)
         wanted = (job for job in jobs if not any(map(has_zero_count, job.tags.values())))
         return [job.name for job in wanted if not expected_members(job.tags, nodes)]
 

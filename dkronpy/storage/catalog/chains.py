@@ -3,8 +3,6 @@ instead of on a schedule. All data comes from the mirror, the server's in-memory
 
 from __future__ import annotations
 
-from functools import partial
-
 from dkronpy.core.model.dependency import find_ancestors
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.chains import active_dependency, blocking_problem, find_broken_ancestors
@@ -17,13 +15,7 @@ def find_blocking_ancestors(mirror: Mirror, job: Job) -> frozenset[str]:
     """Return the failing ancestors that keep a job from running."""
     if not mirror.outages or not job.parents:
         return frozenset()
-    get_job = partial(get_job_definition, mirror)
-    return find_broken_ancestors(job, get_job, lambda name: blocking_problem(state_of(mirror, name)))
-
-
-def get_job_definition(mirror: Mirror, name: str) -> Job | None:
-    stored = mirror.jobs.get(name)
-    return None if stored is None else stored.value
+    return find_broken_ancestors(job, mirror.definitions.get, lambda name: blocking_problem(state_of(mirror, name)))
 
 
 def descendants(mirror: Mirror, name: str) -> list[str]:

@@ -25,7 +25,6 @@ from dkronpy.features.alerts.messages.writing import write_title
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.features.alerts.state.outbox import MAX_KEPT_NOTIFICATIONS
 from dkronpy.features.alerts.store.caches import SilenceCache
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import resolve_job_name
 from dkronpy.util.time_slices import cooperatively
 
@@ -146,7 +145,7 @@ class NotificationRoutes(ContextResource, tag="notifications"):
         jobs: list[SubjectFacts] = []
         for subject in notification.subjects:
             if notification.ended:
-                definition = get_job_definition(self._mirror, subject.name) if subject.outage.concerns_job else None
+                definition = self._mirror.definitions.get(subject.name) if subject.outage.concerns_job else None
                 job = SubjectFacts(subject, definition)
             else:
                 job = refresher.current_facts(subject)

@@ -29,7 +29,6 @@ from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.model.silence import AcknowledgeSpec, Silence, SilenceSpec
 from dkronpy.features.alerts.state.silences import next_window, silent_until
 from dkronpy.features.alerts.store.silences import SilenceWriter, silences_of
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import resolve_job_name
 from dkronpy.storage.catalog.mirror import Mirror
 
@@ -206,7 +205,7 @@ def _check_jobs(request: Request, mirror: Mirror, jobs: Iterable[str]) -> None:
     """Raise HttpError 403 unless the caller may run every job that these names and patterns could ever stand for."""
     access = caller(request).access
     for name in jobs:
-        job = get_job_definition(mirror, name)
+        job = mirror.definitions.get(name)
         may_run_job = job is not None and access.allows(Permission.RUN, name, job)
         if not (may_run_job or covers_pattern(access, Permission.RUN, name)):
             detail = "your roles don't allow 'run' for all jobs that this silence can cover: name only your own jobs"

@@ -18,7 +18,6 @@ from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
 from dkronpy.features.alerts.messages.facts import NodePresence, SubjectFacts
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.features.alerts.store.caches import ActiveSilences
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.mirror import Mirror
 
 
@@ -38,7 +37,7 @@ class SubjectRefresher:
             presence = _node_presence(subject.outage.node, None, mirror, self._members)
             return SubjectFacts(self._refresh_alarm(subject), presence=presence)
         state = mirror.states.get(subject.name)
-        job = get_job_definition(mirror, subject.name)
+        job = mirror.definitions.get(subject.name)
         if job is not None and _is_about_predecessor(subject, job, None if state is None else state.value.outage):
             return SubjectFacts(subject)
         relapsed = False

@@ -23,7 +23,6 @@ from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES, required_channels, required_jobs
 from dkronpy.features.alerts.model.silence import AcknowledgeSpec, Silence, SilenceSpec
 from dkronpy.features.alerts.state.silences import find_blackout_errors, is_over
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
@@ -155,7 +154,7 @@ class SilenceWriter(Writer):
 
         def team_of(one: Silence) -> str:
             name = next(iter(one.jobs), "")
-            return self._mirror.teams.team_of(name, get_job_definition(self._mirror, name))
+            return self._mirror.teams.team_of(name, self._mirror.definitions.get(name))
 
         team = team_of(silence)
         return [stored.value for stored in self._mirror.table(SILENCES).values() if team_of(stored.value) == team]

@@ -19,7 +19,6 @@ from dkronpy.core.planner.timing.backlog import is_decided
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
@@ -66,7 +65,7 @@ class OverdueFireDetector:
                 self._pass_start = now
                 self._jobs = iter([*self._mirror.jobs])
                 return
-            job = get_job_definition(self._mirror, name)
+            job = self._mirror.definitions.get(name)
             fire = None if job is None or job.shadow else self._first_due_fire(job, now - MAX_DECISION_DELAY_NS)
             if job is None or fire is None:
                 continue
