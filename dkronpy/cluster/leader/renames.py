@@ -78,7 +78,7 @@ class Renamer:
     async def _advance(self) -> None:
         for id, rename in self._mirror.renames_in(RenameStage.RECORDS).items():
             await self._commit([commit async for commit in self._record_changes(rename)])
-            await self._rename_edits(id, only_current=True)
+            await self._rename_edits(id, [rename.old, *self._mirror.dependents.get(rename.new, ())], only_current=True)
             await self._commit([self._update(id, replace(rename, stage=RenameStage.HISTORY))])
         if id := self._find_request():
             await self._begin(id, self._mirror.renames[id].value)
@@ -119,14 +119,14 @@ class Renamer:
                     value = record.storable if kind is keys.job else record
                     yield [Guard(key, stored.revision)], _move(key, new_key, value)
 
-    async def _rename_edits(self, id: str, *, only_current: bool) -> None:
-        """Rewrite the revisions of the job and its dependents. The leader only needs the adopted and later ones."""
+    async def _rename_edits(self, id: str, names: Sequence[str], *, only_current: bool = False) -> None:
+        """Rewrite the revisions of the job or its dependents. The leader only needs the adopted and later ones."""
         rename = self._mirror.renames[id].value
         # The mirror may not show yet that the rename has ended, and that a new job has the old name.
         is_open = guard_unchanged(self._keys.rename(id), self._mirror.renames[id])
         kind = self._keys.edit
         commits: list[_Commit] = []
-        for name in (rename.old, *self._mirror.dependents.get(rename.new, ())):
+        for name in names:
             first = state_of(self._mirror, rename.name(name)).adopted if only_current else 0
             for entry in await list_all(self._resources.store, kind.prefix(name), after=kind(name, max(first - 1, 0))):
                 edit = kind.decode(entry.value)
@@ -155,16 +155,25 @@ class Renamer:
     async def move_histories(self, statistics_lock: asyncio.Lock) -> None:
         async with statistics_lock:
             await self._retry(self.prepare_history)
-        for id in self._mirror.renames_in(RenameStage.HISTORY):
-            await self._retry(partial(self._move_history, id))
+        # All histories move first, because a dependent job may be renamed together with its parent.
+        for work in (self._move_history, self._finish):
+            for id in self._mirror.renames_in(RenameStage.HISTORY):
+                await self._retry(partial(work, id))
 
     async def _move_history(self, id: str) -> None:
         rename = self._mirror.renames[id].value
-        if rename.stage is RenameStage.ENDED:  # An attempt with an unknown outcome has succeeded.
+        if rename.stage is RenameStage.ENDED:  # Another leader has finished it.
             return
-        await self._rename_edits(id, only_current=False)
+        await self._rename_edits(id, [rename.old])
         await self._move_executions(rename, None)
         await self._history.delete(rename.old, until=rename.at)
+
+    async def _finish(self, id: str) -> None:
+        """Put the new name into the past of the dependent jobs, and end the rename."""
+        rename = self._mirror.renames[id].value
+        if rename.stage is RenameStage.ENDED:  # An attempt with an unknown outcome has succeeded.
+            return
+        await self._rename_edits(id, [*self._mirror.dependents.get(rename.new, ())])
         # Reruns and the views of chains follow the parents that past runs name.
         for name in find_steps(rename.new, self._mirror.dependents):
             cursor: str | None = ""
