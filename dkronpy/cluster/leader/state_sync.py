@@ -129,7 +129,7 @@ async def read_unadopted_edits(catalog: Catalog) -> dict[str, Sequence[Edit]]:
             if mirror.reload_count != reload_count:
                 reload_count = mirror.reload_count
                 by_job.clear()
-            missing = _find_jobs_to_read(mirror, by_job)
+            missing = _find_jobs_to_read(catalog, by_job)
             if not missing:
                 return {name: edits for name, edits in by_job.items() if edits}
             for start in range(0, len(missing), _JOBS_PER_READ):
@@ -153,8 +153,9 @@ async def _read_edits(catalog: Catalog, names: Sequence[str], by_job: dict[str, 
         by_job[name] = edits
 
 
-def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
+def _find_jobs_to_read(catalog: Catalog, by_job: dict[str, list[Edit]]) -> list[str]:
     """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `by_job`."""
+    mirror = catalog.mirror
     marked = (name for name in mirror.tombstones if name not in mirror.jobs and name not in mirror.unadopted)
     missing = [name for name in marked if name not in by_job]
     for name in mirror.unadopted:
@@ -167,7 +168,8 @@ def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[st
         if edits and edits[-1].since >= job.since:
             continue
         if name not in mirror.states and name not in mirror.tombstones and job.since == job.created:
-            by_job[name] = [Edit(job.since, job=job)]
+            dependents = catalog.recent_edits.announced_dependents.get(name, 0)
+            by_job[name] = [Edit(job.since, job=job, dependents=dependents)]
         else:
             missing.append(name)
     return missing

@@ -20,6 +20,8 @@ class RecentEdits:
         self._reload_count = mirror.reload_count
         self._by_job: dict[str, list[Edit]] = {}
         """The definition that a job had when it began to change, followed by all of its later edits."""
+        self.announced_dependents: dict[str, int] = {}
+        """The `Edit.dependents` of new jobs that have no state yet. That is all that their definitions don't show."""
         mirror.subscribe(self._on_change, mirror.keys.job, mirror.keys.edit, mirror.keys.state)
 
     def find(self, name: str) -> list[Edit] | None:
@@ -30,9 +32,12 @@ class RecentEdits:
         return [*edits] if edits and state is not None and edits[0].since == state.value.adopted else None
 
     def _on_change(self, changes: Sequence[RecordChange]) -> None:
-        if self._reload_count != self._mirror.reload_count:
-            self._reload_count = self._mirror.reload_count
+        mirror = self._mirror
+        announced = self.announced_dependents
+        if self._reload_count != mirror.reload_count:
+            self._reload_count = mirror.reload_count
             self._by_job.clear()
+            announced.clear()
             return
         # A commit has the job and its edit in any order.
         for change in changes:
@@ -44,6 +49,10 @@ class RecentEdits:
                     edits.append(change.new)
                 else:  # A rename or a correction of the clock has rewritten an earlier edit.
                     del self._by_job[change.name]
+            if change.kind == "edits" and change.new.dependents:
+                announced[change.name] = change.new.dependents
+            if change.name in announced and (change.name in mirror.states or change.name not in mirror.jobs):
+                del announced[change.name]
         for name in {change.name for change in changes if change.name in self._by_job}:
             self._forget_adopted(name)
 

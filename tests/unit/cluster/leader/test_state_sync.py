@@ -210,6 +210,18 @@ async def test_edits_that_the_watch_has_shown_are_not_read() -> None:
         assert store.catalog.recent_edits.find("adopted") is None
 
 
+async def test_a_new_parent_still_waits_for_its_dependents_under_the_next_leader() -> None:
+    async with catalog() as (store, mirror, jobs):
+        await jobs.put(Job("parent", schedule="@manually", executor="shell"), by="", dependents=2)
+        store.quiet = False
+        found = await read_unadopted_edits(store.catalog)
+        store.quiet = True
+        assert store.reads == 0
+        assert [one.dependents for one in found["parent"]] == [2]
+        await adopt(store, "parent", mirror.jobs["parent"].value.since)
+        assert not store.catalog.recent_edits.announced_dependents
+
+
 @pytest.mark.parametrize("is_created_again", [False, True])
 async def test_a_deletion_is_found_after_a_leader_that_missed_it_has_removed_the_state(is_created_again: bool) -> None:
     async with catalog() as (store, mirror, jobs):
