@@ -73,8 +73,8 @@ class HistoryWriter:
     """Work on the history that has to succeed before anything is written."""
     _is_being_renamed: Callable[[str], bool] = lambda _: False
     """Returns whether a job's runs may still be stored under its former name."""
-    _is_late: Callable[[ExecutionKey], bool] = lambda _: False
-    """Returns whether an output was delayed for so long that its run has left the store."""
+    _may_be_deleted: Callable[[ExecutionKey], bool] = lambda _: False
+    """Returns whether it is worth a read to find out if an execution still exists."""
 
     def __post_init__(self) -> None:
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
@@ -211,7 +211,7 @@ class HistoryWriter:
 
     async def _find_deleted_runs(self, keys: Iterable[ExecutionKey]) -> set[ExecutionKey]:
         """Return the executions that were deleted while their output waited. Retention would never find that output."""
-        late = {key for key in keys if self._is_late(key)}
+        late = {key for key in keys if self._may_be_deleted(key)}
         return late.difference(await self._read_existing_runs(late)) if late else set()
 
     async def _read_existing_runs(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Execution | None]:

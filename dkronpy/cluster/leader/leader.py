@@ -24,7 +24,7 @@ from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
 from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.cluster.metrics import LeaderView
 from dkronpy.cluster.metrics.busy_time import thread_busy_time
-from dkronpy.core.model.nodes.messages import ExecutionStarted
+from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import OutputChunk
 from dkronpy.core.planner.counters import DigestPosition
@@ -85,7 +85,7 @@ class Leader:
             lambda kills: self.sessions.send_kills(kills),
             renamer.prepare_history,
             lambda job: any(rename.new == job for rename in resources.mirror.open_renames.values()),
-            lambda key: key[:2] not in scheduler.runs and self.sessions.is_output_delayed(key[3]),
+            self._may_be_deleted,
         )
         self.sessions = NodeSessions(
             epoch.value,
@@ -270,6 +270,14 @@ class Leader:
     async def _before_output(self, chunks: Sequence[OutputChunk]) -> None:
         for task in self._tasks:
             await task.before_output(chunks)
+
+    def _may_be_deleted(self, key: ExecutionKey) -> bool:
+        """Return whether an execution has left the store, and its job is gone or its output has had to wait."""
+        if key[:2] in self._scheduler.runs:
+            return False
+        name, group, _, node = key
+        job = self._scheduler.known_job(name)
+        return job is None or group < job.created or self.sessions.is_output_delayed(node)
 
     def _on_folded(self, name: str, folded: DigestPosition) -> None:
         """Record which durations the history's statistics include, so that they can be dropped from the job's state."""

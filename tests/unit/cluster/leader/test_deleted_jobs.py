@@ -70,3 +70,22 @@ async def test_a_result_that_waits_for_the_history_does_not_outlive_its_job() ->
         await asyncio.sleep(SETTLE_SECONDS)
         assert await bench.history.get(*result.key) is None
         assert "job" not in bench.leader._resources.mirror.states
+
+
+@pytest.mark.parametrize("recreated", [False, True])
+@on_virtual_clocks
+async def test_output_that_arrives_after_the_purge_of_its_job_is_dropped(recreated: bool) -> None:
+    job = replace(ONCE, ephemeral=False)
+    async with leading(lost_after=5) as bench:
+        session, result = await start(bench, job)
+        bench.leader.sessions.receive(session, messages.ExecutionStarted(result.key, 1))
+        bench.leader.sessions.detach(session)
+        await bench.jobs.delete("job", by="test")
+        await asyncio.sleep(SETTLE_SECONDS)
+        assert "job" not in bench.leader._resources.mirror.states
+        if recreated:
+            await bench.jobs.put(job, by="test")
+        session = bench.attach()
+        bench.leader.sessions.receive(session, messages.OutputPart(result.key, 0, b"late"))
+        await eventually(lambda: messages.OutputStored(result.key, 4) in session.sent)
+        assert (await bench.history.read_output(*result.key)).data == b""
