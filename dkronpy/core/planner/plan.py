@@ -217,7 +217,9 @@ def _reset_counters(scheduler: SchedulerState, step: Step) -> None:
     while scheduler.inbox.cleared and step.has_room(2):
         name, until = scheduler.inbox.cleared.popleft()
         step.handled_requests.add(("clears", name))
-        if name in scheduler.states:
+        job = scheduler.known_job(name)
+        is_for_predecessor = job is not None and until < job.created
+        if name in scheduler.states and not is_for_predecessor:
             step.set_state(scheduler.states, name, reset_counters(scheduler.states[name], until))
 
 

@@ -131,11 +131,15 @@ class LeaderRequestWriter(Writer):
     async def clear(self, name: str, *, by: str) -> None:
         """Request that a job's history is deleted and its counters reset. Raises JobNotFoundError."""
 
+        def make(_: ClearHistoryRecord | None) -> ClearHistoryRecord:
+            # The clock of the server that created the job may be ahead.
+            return ClearHistoryRecord(max(self._now(), self._require_job(name).value.created), by)
+
         def commit(guards: Sequence[Guard], operations: Sequence[Operation]) -> Awaitable[int | None]:
             return self._commit([guard_unchanged(self._keys.job(name), self._require_job(name)), *guards], operations)
 
         audit = self._audit_callback(by, AuditAction.CLEARED, ObjectKind.JOB, name)
-        await self._update(self._keys.clear, name, lambda _: ClearHistoryRecord(self._now(), by), audit, commit)
+        await self._update(self._keys.clear, name, make, audit, commit)
 
 
 def _date_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:

@@ -89,3 +89,22 @@ async def test_output_that_arrives_after_the_purge_of_its_job_is_dropped(recreat
         bench.leader.sessions.receive(session, messages.OutputPart(result.key, 0, b"late"))
         await eventually(lambda: messages.OutputStored(result.key, 4) in session.sent)
         assert (await bench.history.read_output(*result.key)).data == b""
+
+
+@on_virtual_clocks
+async def test_a_delayed_request_to_clear_a_history_spares_the_counters_of_the_next_job() -> None:
+    job = replace(ONCE, ephemeral=False)
+    async with leading() as bench:
+        mirror = bench.leader._resources.mirror
+        await bench.jobs.put(job, by="test")
+        await bench.history.close()
+        await bench.leader._resources.catalog.requests.clear("job", by="test")
+        await asyncio.sleep(1)
+        await bench.jobs.delete("job", by="test")
+        session, result = await start(bench, job)
+        bench.leader.sessions.receive(session, result)
+        await eventually(lambda: mirror.states["job"].value.success_count == 1)
+        await bench.history.open()
+        await asyncio.sleep(SETTLE_SECONDS)
+        assert not mirror.clears
+        assert mirror.states["job"].value.success_count == 1
