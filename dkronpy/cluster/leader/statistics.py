@@ -150,7 +150,8 @@ class StatisticsWriter:
             return
         stored = self._stored(name)
         is_stored = not statistics.changes if stored is None else stored.version >= version
-        if is_stored or state.spent or state.kept:  # The history of a finished ephemeral job is about to be deleted.
+        is_about_to_be_purged = state.spent or state.kept or state.has_adopted_deletion
+        if is_stored or is_about_to_be_purged:
             self._changed.pop(name, None)
             return
         if not self._changed:

@@ -108,3 +108,18 @@ async def test_a_delayed_request_to_clear_a_history_spares_the_counters_of_the_n
         await asyncio.sleep(SETTLE_SECONDS)
         assert not mirror.clears
         assert mirror.states["job"].value.success_count == 1
+
+
+@on_virtual_clocks
+async def test_a_job_that_is_deleted_while_it_runs_leaves_no_statistics() -> None:
+    async with leading() as bench:
+        session, result = await start(bench, replace(ONCE, ephemeral=False))
+        bench.leader.sessions.receive(session, result)
+        await bench.ask()
+        await asyncio.sleep(2 * bench.history.statistics_delay_seconds)
+        assert await bench.history.get_statistics(["job"])
+        await bench.jobs.delete("job", by="test")
+        await asyncio.sleep(2 * bench.history.statistics_delay_seconds)
+        bench.leader.sessions.receive(session, replace(result, key=session.orders()[1].key))
+        await eventually(lambda: "job" not in bench.leader._resources.mirror.states)
+        assert not await bench.history.get_statistics(["job"])
