@@ -112,8 +112,13 @@ class HistoryWriter:
         if any(item is not None and item.group <= until.get(item.job, -1) for item in items):
             position = self._written_items + len(self._queue)
             while self._written_items < position:
-                self._batch_written.clear()
-                await self._batch_written.wait()
+                await self._wait_for_batch()
+        while any(report.key[1] <= until.get(report.key[0], -1) for report in self._late_reports):
+            await self._wait_for_batch()
+
+    async def _wait_for_batch(self) -> None:
+        self._batch_written.clear()
+        await self._batch_written.wait()
 
     def add_result(self, execution: Execution, report: ExecutionEnded | None) -> None:
         """Write a result, and the end of the output if the report has it."""
@@ -265,6 +270,7 @@ class HistoryWriter:
             await self._write(executions, chunks)
         for _ in range(taken):
             self._late_reports.popleft()
+        self._batch_written.set()
         self._on_stored(StoredBatch((), list(reports), output))
         for key in reports:
             self._feed.notify(key)

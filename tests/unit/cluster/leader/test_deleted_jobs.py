@@ -123,3 +123,25 @@ async def test_a_job_that_is_deleted_while_it_runs_leaves_no_statistics() -> Non
         bench.leader.sessions.receive(session, replace(result, key=session.orders()[1].key))
         await eventually(lambda: "job" not in bench.leader._resources.mirror.states)
         assert not await bench.history.get_statistics(["job"])
+
+
+@on_virtual_clocks
+async def test_a_late_result_that_is_being_written_does_not_outlive_its_job() -> None:
+    async with leading(lost_after=5) as bench:
+        session, result = await start(bench, replace(ONCE, ephemeral=False))
+        bench.leader.sessions.receive(session, messages.ExecutionStarted(result.key, 1))
+        bench.leader.sessions.detach(session)
+        await asyncio.sleep(SETTLE_SECONDS)
+        assert bench.history.state(result.key) is ExecutionState.LOST
+        write = bench.history.write
+
+        async def write_slowly(executions, chunks) -> None:
+            await bench.jobs.delete("job", by="test")
+            await asyncio.sleep(1)
+            await write(executions, chunks)
+
+        bench.history.write = write_slowly
+        bench.leader.sessions.receive(bench.attach(), result)
+        await asyncio.sleep(SETTLE_SECONDS)
+        assert "job" not in bench.leader._resources.mirror.states
+        assert bench.history.state(result.key) is None
