@@ -262,6 +262,7 @@ class DeletionQueue:
             request = self._resources.mirror.clears.get(name)
             if request is not None:
                 until = request.value.until
+                await self._writer.flush_jobs({name: until})  # Queued results would bring their runs back.
                 async with self._statistics.write_lock:
                     await _retry(lambda: self._resources.history.delete(name, until=until), HistoryError)
                 self._inbox.cleared.append((name, until))

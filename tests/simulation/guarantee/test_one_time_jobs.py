@@ -237,3 +237,14 @@ async def test_each_time_that_is_saved_under_a_reused_name_fires_once(seed: int)
 
     assert {command: len(leaders.node.runs(command)) for command in wanted} == dict.fromkeys(wanted, 1)
     assert not leaders.mirror.jobs
+
+
+def test_a_fire_that_ran_before_the_leader_saw_the_deletion_is_purged_too() -> None:
+    world = OneTimeWorld(replace(ONCE, ephemeral=False))
+    world.advance(SECOND // 2)
+    world.delete("once")
+    delayed = world.unseen.pop()
+    world.advance(SECOND)
+    world.unseen.append(delayed)
+    world.advance(120 * SECOND)
+    assert (world.starts, world.history, world.store.states) == (1, {}, {})

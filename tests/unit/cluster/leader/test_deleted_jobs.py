@@ -145,3 +145,17 @@ async def test_a_late_result_that_is_being_written_does_not_outlive_its_job() ->
         await asyncio.sleep(SETTLE_SECONDS)
         assert "job" not in bench.leader._resources.mirror.states
         assert bench.history.state(result.key) is None
+
+
+@on_virtual_clocks
+async def test_a_result_that_waits_for_the_history_is_cleared_too() -> None:
+    async with leading() as bench:
+        session, result = await start(bench, replace(ONCE, ephemeral=False))
+        bench.history.broken = HistoryError("the history is down")
+        bench.leader.sessions.receive(session, result)
+        await asyncio.sleep(SETTLE_SECONDS)
+        bench.history.broken = None
+        await bench.leader._resources.catalog.requests.clear("job", by="test")
+        await asyncio.sleep(SETTLE_SECONDS)
+        assert not bench.leader._resources.mirror.clears
+        assert await bench.history.get(*result.key) is None
