@@ -5995,7 +5995,8 @@ components:
           nullable: true
           description: The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings.
         ephemeral: {type: boolean, nullable: true, description: 'Deletes the job after its first success. The setting `retention-ephemeral`
-            says how long its history stays. A job that has dependents or comes from a directory stays, but fires no more.'}
+            says how long its history stays. A job that has dependents or comes from a directory stays, but fires no more. A new one-time
+            schedule always fires.'}
         starts_at: {type: string, format: date-time, nullable: true, description: The earliest time at which the schedule fires.}
         expires_at: {type: string, format: date-time, nullable: true, description: The latest time at which the schedule fires. A date needs
             a time of day.}
@@ -6226,7 +6227,8 @@ components:
           nullable: true
           description: The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings.
         ephemeral: {type: boolean, nullable: true, description: 'Deletes the job after its first success. The setting `retention-ephemeral`
-            says how long its history stays. A job that has dependents or comes from a directory stays, but fires no more.'}
+            says how long its history stays. A job that has dependents or comes from a directory stays, but fires no more. A new one-time
+            schedule always fires.'}
         starts_at: {type: string, format: date-time, nullable: true, description: The earliest time at which the schedule fires.}
         expires_at: {type: string, format: date-time, nullable: true, description: The latest time at which the schedule fires. A date needs
             a time of day.}

@@ -35,6 +35,7 @@ class Follower:
         store = self._world.store
         held = {name: {id: Versioned(record, 1) for id, record in getattr(store, name).items()} for name in _TABLES}
         vars(self.mirror).update(held)
+        self.mirror.definitions = dict(store.jobs)
         self.mirror.compiler = SimpleNamespace(exclusions=Exclusions(dict(store.calendars)))
         self.mirror.executions = dict.fromkeys(job for job, _ in store.runs)
         self.mirror.cursor = None if store.cursor is None else Versioned(store.cursor, 1)

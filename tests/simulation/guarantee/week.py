@@ -353,7 +353,7 @@ class Week(Watched):
         def stored(table):
             return {name: SimpleNamespace(value=value) for name, value in table.items()}
 
-        mirror = SimpleNamespace(jobs=stored(self.store.jobs), states=stored(self.store.states), drains={})
+        mirror = SimpleNamespace(definitions=self.store.jobs, states=stored(self.store.states), drains={})
         facts = SubjectRefresher(mirror, (), ActiveSilences({}, self.now), {}).current_facts(subject)
         subject = facts.subject
         if subject.occasion is NotificationReason.CLOSED:

@@ -116,6 +116,7 @@ class World:
         by, since = fields.pop("by", "alice"), fields.pop("since", NOW - 30 * DAY)
         job = Job(name=name, since=since, created=since, **fields)
         self.mirror.jobs[name] = Versioned(job, 1)
+        self.mirror.definitions[name] = job
         for parent in job.parents:
             self.mirror.dependents.setdefault(parent, set()).add(name)
         self.edits.setdefault(name, []).append(Edit(since, by, job))
