@@ -11,7 +11,7 @@ from urllib.parse import quote
 from dkronpy.client.aio_transport import AsyncTransport
 from dkronpy.client.encoding import encoded
 from dkronpy.client.transport import Waiting
-from dkronpy.client.values import Chunk, ClientError, Piece, Unavailable, Unreachable, certificates
+from dkronpy.client.values import Chunk, ClientError, NotFound, Piece, Unavailable, Unreachable, certificates
 
 if TYPE_CHECKING:
     from dkronpy.client import shapes
@@ -824,6 +824,8 @@ class AsyncClient:
 
 
 def _escape(segment: str) -> str:
+    if not segment:
+        raise NotFound(404, "Not Found", "a name or id is empty: check whether a variable is unset")
     return quote(segment, safe="")
 
 

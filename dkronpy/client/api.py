@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from dkronpy.client.encoding import encoded
 from dkronpy.client.transport import Transport, Waiting
-from dkronpy.client.values import Chunk, ClientError, Piece, Unavailable, Unreachable, certificates
+from dkronpy.client.values import Chunk, ClientError, NotFound, Piece, Unavailable, Unreachable, certificates
 
 if TYPE_CHECKING:
     from dkronpy.client import shapes
@@ -823,6 +823,8 @@ class Client:
 
 
 def _escape(segment: str) -> str:
+    if not segment:  # The path would lead to another route, such as the list of all jobs.
+        raise NotFound(404, "Not Found", "a name or id is empty: check whether a variable is unset")
     return quote(segment, safe="")
 
 

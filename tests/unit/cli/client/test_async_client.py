@@ -62,6 +62,15 @@ async def test_dots_in_an_argument_do_not_lead_to_another_route(server: FakeServ
     ]
 
 
+async def test_an_empty_name_does_not_lead_to_another_route(server: FakeServer) -> None:
+    async with AsyncClient(server.url) as client:
+        with pytest.raises(NotFound, match="is empty"):
+            await client.job("")
+    with Client(server.url) as blocking, pytest.raises(NotFound, match="is empty"):
+        blocking.execution("a", "")
+    assert server.requests == []
+
+
 async def test_a_write_that_a_redirect_turns_into_a_read_is_an_error(server: FakeServer) -> None:
     for method in ("GET", "POST"):
         server.on(method, "/v1/pause", Answer(b"", 301, {"Location": "/new/v1/pause"}))
