@@ -24,7 +24,14 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS, describe_run
 from dkronpy.api.jobs.folders import JobFilters, folders_by
 from dkronpy.api.jobs.placement import refusal_warnings
-from dkronpy.api.jobs.validation import apply_job_patch, find_warnings, has_shadow_field, name_in, validate_job
+from dkronpy.api.jobs.validation import (
+    apply_job_patch,
+    find_last_fire_warnings,
+    find_warnings,
+    has_shadow_field,
+    name_in,
+    validate_job,
+)
 from dkronpy.api.old_clients import expects_refusal
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
@@ -298,7 +305,8 @@ class JobRoutes(ContextResource, tag="jobs"):
     def _respond(self, request: Request, written: JobWriteResult, status: int, warnings: _Warnings = ()) -> Response:
         """Respond with the job, the run that was triggered for it, and warnings."""
         stored = written.job
-        warnings = [*warnings, *refusal_warnings(self._services)(stored.value)]
+        last_fire_warnings = find_last_fire_warnings(stored.value, self._context.exclusions)
+        warnings = [*warnings, *last_fire_warnings, *refusal_warnings(self._services)(stored.value)]
         body = _extend_job_json(self._context.job_body(request, stored), written.group, warnings)
         name = stored.value.name
         location = f"/v1/jobs/{name if name.isascii() else quote(name)}"

@@ -35,8 +35,8 @@ from dkronpy.core.options.script_fields import expand_script, find_script_mistak
 from dkronpy.core.options.shell import SHELL_DESCRIPTION, find_lookalike_char, find_shell_syntax, shell_syntax_warning
 from dkronpy.core.planner.dkron_compat import amend_dkron_job, lowercase_keys
 from dkronpy.core.planner.placement.targeting import expected_members
-from dkronpy.core.planner.timing.exclusions import blackout_spans
-from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule
+from dkronpy.core.planner.timing.exclusions import Exclusions, blackout_spans
+from dkronpy.core.planner.timing.fires import cached_next_fire, compile_schedule, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.schedule.mistakes import find_schedule_mistakes
@@ -278,6 +278,18 @@ def _reset_field(job: Job, field: str) -> Job:
 def find_warnings(job: Job) -> list[tuple[str, str]]:
     """Return likely mistakes in a job that can be stored, as (field, message with the fix)."""
     return [(field, message) for field, message in _find_mistakes(job) if field not in job.intended]
+
+
+def find_last_fire_warnings(job: Job, exclusions: Exclusions) -> list[tuple[str, str]]:
+    """Warn if a stored job's last fire is excluded or has passed. No alert would say that such a job never starts."""
+    if not job.is_scheduled or "schedule" in job.intended or (schedule := readable_schedule(job)) is None:
+        return []
+    fire = cached_next_fire(schedule, job.since)
+    if fire is None and schedule.grace is None and schedule.next(0) is not None:
+        return [("schedule", "has no fire left, so the job only runs when you start it: write a future time")]
+    if fire is not None and (exclusion := exclusions.find(job, fire)) and schedule.next(fire) is None:
+        return [("schedule", f"has one fire left, which {exclusion.description} excludes: change one of them")]
+    return []
 
 
 def _period_excludes_all_fires(job: Job) -> bool:

@@ -8,7 +8,7 @@ from argparse import Namespace
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, cast
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs, state_style
@@ -238,7 +238,10 @@ def _note_consequences(context: CommandContext, job: Job) -> None:
     from dkronpy.cli.base.unfinished_runs import note_disabled
 
     note_set(context, job)
-    if job["disabled"] and job.get("running") and job["executor"] != "external":
+    if not job["disabled"]:
+        for warning in cast("list[dict[str, str]]", job.get("warnings", [])):  # Only a write returns them.
+            context.warn(f"warning: {job['name']}: {warning['field']}: {warning['message']}")
+    elif job.get("running") and job["executor"] != "external":
         if job.get("waiting"):
             context.note("Its queued runs are skipped, except those that somebody has asked for.")
         note_disabled(context, job["name"])

@@ -389,6 +389,14 @@ def test_toggle_reports_the_new_state(dkron: Dkron, server: FakeServer) -> None:
     assert dkron("job", "toggle", "a").out == "Disabled job a.\n"
 
 
+@pytest.mark.parametrize("disabled", [False, True])
+def test_only_enabling_a_job_shows_its_warnings(dkron: Dkron, server: FakeServer, disabled: bool) -> None:
+    warnings = [{"field": "schedule", "message": "has no fire left"}]
+    server.on("POST", "/v1/jobs/a/toggle", make_job("a", disabled=disabled, warnings=warnings))
+    result = dkron("job", "toggle", "a")
+    assert (result.code, "warning: a: schedule: has no fire left" in result.err) == (0, not disabled)
+
+
 def test_toggle_says_which_runs_continue(dkron: Dkron, server: FakeServer) -> None:
     server.on("POST", "/v1/jobs/a/toggle", make_job("a", disabled=True, running=3, waiting=2))
     unlisted = dkron("job", "toggle", "a")

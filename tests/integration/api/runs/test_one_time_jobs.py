@@ -1,4 +1,4 @@
-"""A job whose only fire would never come is refused, instead of being stored and never run."""
+"""A job whose only fire would never come is refused or gets a warning, instead of silently never running."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.integration.api.jobs.test_apply import applied
 from tests.support.agents.api_node import ApiNode
+from tests.support.mentions import Mentions
 
 SOON = f"@at {format_rfc3339(NOW + SECOND)}"
 LATER = f"@at {format_rfc3339(NOW + 60 * SECOND)}"
@@ -84,3 +85,42 @@ async def test_a_smaller_spread_does_not_move_the_only_fire_into_the_past(node: 
     assert "is in the past" in await problem(await api.patch("/v1/jobs/job1", json={"spread": 0}), 400, "schedule")
     node.now = due
     assert (await api.patch("/v1/jobs/job1", json={"spread": 0})).status == 200
+
+
+async def schedule_warnings(api: TestClient, method: str, path: str, body: dict[str, Any] | None = None) -> list[str]:
+    async with api.request(method, path, json=body, raise_for_status=True) as response:
+        warnings = (await response.json()).get("warnings", [])
+    return [warning["message"] for warning in warnings if warning["field"] == "schedule"]
+
+
+@pytest.mark.parametrize(("method", "path"), [("PATCH", "/v1/jobs/job1"), ("POST", "/v1/jobs/job1/toggle")])
+@pytest.mark.parametrize("is_late", [False, True])
+async def test_enabling_a_job_after_its_time_warns(
+    node: ApiNode, api: TestClient, method: str, path: str, is_late: bool
+) -> None:
+    assert await schedule_warnings(api, "POST", "/v1/jobs", job(schedule=SOON, disabled=True)) == []
+    node.now = NOW + (2 * SECOND if is_late else 1)
+    body = {"disabled": False} if method == "PATCH" else None
+    assert await schedule_warnings(api, method, path, body) == [Mentions("no fire left … future time")] * is_late
+
+
+AROUND_SOON = [{"start": format_rfc3339(NOW), "end": format_rfc3339(NOW + 30 * SECOND)}]
+
+
+@pytest.mark.parametrize(
+    ("fields", "excluded_by"),
+    [
+        ({"schedule": SOON, "calendars": ["freeze"]}, "calendar freeze"),
+        ({"schedule": SOON, "blackouts": AROUND_SOON}, "a blackout of the job"),
+        ({"schedule": SOON, "calendars": ["freeze"], "intended": ["schedule"]}, None),
+        ({"schedule": SOON}, None),
+        ({"schedule": LATER, "calendars": ["freeze"]}, None),
+        ({"schedule": "* * * * * *", "calendars": ["freeze"]}, None),
+        ({"schedule": "@manually", "calendars": ["freeze"]}, None),
+        ({"schedule": f"@after {format_rfc3339(NOW - SECOND)} <PT1H"}, None),
+    ],
+)
+async def test_an_excluded_only_fire_warns(api: TestClient, fields: dict[str, Any], excluded_by: str | None) -> None:
+    await api.put("/v1/calendars/freeze", json={"blackouts": AROUND_SOON}, raise_for_status=True)
+    expected = [] if excluded_by is None else [Mentions(f"one fire left … {excluded_by}")]
+    assert await schedule_warnings(api, "POST", "/v1/jobs", job(**fields)) == expected
