@@ -46,6 +46,11 @@ def to_single_line(text: str, limit: int = MAX_LINE_CHARS) -> str:
     return line if len(line) <= limit else line[: limit - 1].rstrip() + "…"
 
 
+def pluralize(number: int, noun: str) -> str:
+    """Return a count with its noun, such as `1 run` or `2 runs`."""
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+
+
 def join_names(names: Sequence[str], limit: int = MAX_LISTED_NAMES) -> str:
     """Join at most `limit` names for a message, and count the rest: `a, b and 3 more`."""
     rest = f" and {len(names) - limit} more" if len(names) > limit else ""

@@ -127,10 +127,6 @@ def format_pairs(values: Mapping[str, object] | None) -> str:
     return ", ".join(f"{key}={value}" for key, value in (values or {}).items())
 
 
-def pluralize(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
-
-
 @contextmanager
 def _translate_write_errors() -> Generator[None]:
     try:

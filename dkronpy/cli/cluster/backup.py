@@ -12,10 +12,9 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.output import pluralize
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import ProgressLine
-from dkronpy.util.plain_text import join_names
+from dkronpy.util.plain_text import join_names, pluralize
 
 if TYPE_CHECKING:
     from dkronpy.cluster.config import Settings

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.alerts.silences import describe_silences
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.output import Column, Detail, Listing, pluralize, state_style
+from dkronpy.cli.base.output import Column, Detail, Listing, state_style
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.members import (
@@ -29,6 +29,7 @@ from dkronpy.cli.cluster.node_impact import report_node_impact
 from dkronpy.cli.cluster.servers import warn_if_quorum_lost
 from dkronpy.client import DEFAULT_URL, NotFound, Refused, Unavailable, Unreachable, Untrusted
 from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:
     from dkronpy.client import Pause, Silence

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 from dkronpy.cli.base.context import CommandContext, UsageError
 from dkronpy.cli.base.files import display_name, read_input_file
-from dkronpy.cli.base.output import Column, Detail, Listing, pluralize
+from dkronpy.cli.base.output import Column, Detail, Listing
 from dkronpy.cli.base.parser import CommandParser, add_repeatable
 from dkronpy.cli.base.terminal import format_blackout
 from dkronpy.client import NotFound
-from dkronpy.util.plain_text import join_names
+from dkronpy.util.plain_text import join_names, pluralize
 
 if TYPE_CHECKING:
     from dkronpy.client import Calendar

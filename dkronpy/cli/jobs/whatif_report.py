@@ -7,9 +7,10 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing, OutputFormat, pluralize
+from dkronpy.cli.base.output import Column, Listing, OutputFormat
 from dkronpy.cli.base.terminal import wrap_text
 from dkronpy.core.values.units import SECOND, format_duration
+from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:
     from dkronpy.client import WhatIf, WhatIfDependent, WhatIfJob, WhatIfShadows

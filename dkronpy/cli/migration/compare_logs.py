@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError, as_usage_error
 from dkronpy.cli.base.files import display_name, read_data
-from dkronpy.cli.base.output import pluralize, sanitize
+from dkronpy.cli.base.output import sanitize
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import strip_tag_count
 from dkronpy.core.schedule import local_zone
@@ -35,6 +35,7 @@ from dkronpy.features.migration.model.migration import (
 from dkronpy.features.migration.sources.contract import load_driver
 from dkronpy.util.files.kinds import GZIP_MAGIC
 from dkronpy.util.files.text import read_bytes
+from dkronpy.util.plain_text import pluralize
 
 TARGET_REQUEST_BYTES: Final = 300_000
 _MAX_UNPACKED_BYTES: Final = 1 << 30

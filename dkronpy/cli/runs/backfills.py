@@ -6,9 +6,10 @@ from argparse import Namespace
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing, OutputFormat, pluralize, state_style
+from dkronpy.cli.base.output import Column, Listing, OutputFormat, state_style
 from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_time
 from dkronpy.cli.base.terminal import format_relative, format_time
+from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:
     from dkronpy.client import BackfillAnswer

@@ -13,7 +13,6 @@ from dkronpy.api.jobs.apply import check_job
 from dkronpy.api.jobs.apply_plan import find_former_names, strict_message
 from dkronpy.api.jobs.validation import order_in_batches, validate_job
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.base.output import pluralize
 from dkronpy.cli.jobs.apply.files import locate_problem, locate_warnings, read_files, split_documents
 from dkronpy.cli.jobs.apply.kinds import PlannedChange
 from dkronpy.core.model.job import Job
@@ -27,6 +26,7 @@ from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.channel_secrets import find_omitted_secrets, with_secrets
 from dkronpy.features.alerts.store.channels import parse_channel
 from dkronpy.plugins import packaged
+from dkronpy.util.plain_text import pluralize
 
 _UNCHECKED_NOTE: Final = """\
 Only a server can check where the jobs run, what your roles allow, what is pruned, whether a new schedule is in the

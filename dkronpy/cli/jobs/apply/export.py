@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import OutputFormat, pluralize
+from dkronpy.cli.base.output import OutputFormat
 from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.util.plain_text import pluralize
 
 SCHEMA_PATH: Final = Path(__file__).with_name("schema.json")
 """`.ci/file_schema.py` writes this file."""

@@ -20,13 +20,14 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, TimeNs
-from dkronpy.features.alerts.messages.message import pluralize, to_sentence
+from dkronpy.features.alerts.messages.message import to_sentence
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.state.outbox import MAX_KEPT_NOTIFICATIONS, RETENTION_NS
 from dkronpy.features.alerts.state.recipients import find_invalid_channels, job_recipients
 from dkronpy.features.alerts.state.silences import find_active_silence, silent_until
+from dkronpy.util.plain_text import pluralize
 
 _DELIBERATE_SKIPS: Final = frozenset({Reason.EXCLUDED, Reason.CANCELLED, Reason.DELETED, Reason.DISABLED})
 _OVERLAP_SKIPS: Final = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL, Reason.SUPERSEDED})

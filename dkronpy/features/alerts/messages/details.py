@@ -21,8 +21,8 @@ from dkronpy.core.schedule.wording import TimeFormatter, format_span, job_time_f
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, parse_duration
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
 from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, explain_occasion, write_headline
-from dkronpy.features.alerts.messages.message import MessageLink, MessageSection, pluralize, to_sentence
-from dkronpy.util.plain_text import MAX_LINE_CHARS, join_names, sanitize_text
+from dkronpy.features.alerts.messages.message import MessageLink, MessageSection, to_sentence
+from dkronpy.util.plain_text import MAX_LINE_CHARS, join_names, pluralize, sanitize_text
 
 LabelAndValue = tuple[str, str]
 

@@ -15,7 +15,7 @@ from dkronpy.core.model.runs.explanation import FAILURE_VERBS, explain_failure, 
 from dkronpy.core.schedule.wording import format_since, format_span, job_time_formatter
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
-from dkronpy.features.alerts.messages.message import pluralize
+from dkronpy.util.plain_text import pluralize
 
 
 class JobCondition(Enum):

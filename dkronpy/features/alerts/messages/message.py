@@ -33,11 +33,6 @@ def to_sentence(clause: str) -> str:
     return clause and f"{clause[:1].upper()}{clause[1:].rstrip('.')}."
 
 
-def pluralize(number: int, noun: str) -> str:
-    """Return a count with its noun, such as `1 run` or `2 runs`."""
-    return f"{number} {noun}{'' if number == 1 else 's'}"
-
-
 def last_lines(output: bytes) -> str:
     """Return the last lines of a program's output that are not blank, each cut to a sensible length."""
     lines = [line.rstrip() for line in sanitize_text(output.decode("utf-8", "replace")).split("\n")]

@@ -13,8 +13,8 @@ from dkronpy.features.alerts.messages import details
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
 from dkronpy.features.alerts.messages.faults import fault_section, fault_title, is_resolved
 from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, explain_occasion, write_headline
-from dkronpy.features.alerts.messages.message import MessageLink, MessageSection, pluralize
-from dkronpy.util.plain_text import to_single_line
+from dkronpy.features.alerts.messages.message import MessageLink, MessageSection
+from dkronpy.util.plain_text import pluralize, to_single_line
 
 MAX_LISTED_JOBS: Final = 50
 MAX_LINKED_JOBS: Final = 10

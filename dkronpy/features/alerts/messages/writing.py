@@ -22,10 +22,11 @@ from dkronpy.features.alerts.messages.details import job_sections, job_url, summ
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts, common_topic
 from dkronpy.features.alerts.messages.faults import fault_section, fault_title, is_resolved
 from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, write_headline
-from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, MessageSection, Tone, pluralize
+from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, MessageSection, Tone
 from dkronpy.features.alerts.messages.summaries import summary_sections, summary_title
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_FAILURES, LONG_OUTAGE_NS
 from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS
+from dkronpy.util.plain_text import pluralize
 
 # ---- The message for users.
 
