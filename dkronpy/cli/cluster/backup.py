@@ -228,6 +228,8 @@ def _parse_arguments(command: str, arguments: Sequence[str]) -> tuple[Path, Sett
     settings = load_config(arguments, files).settings
     if len(files) != 1:
         raise UsageError(f"name one file: dkron {command} FILE")
+    if files == ["-"]:
+        raise UsageError(f"a backup can't go through a pipe: name a file, as in dkron {command} cluster.dkron")
     return Path(files[0]), settings
 
 

@@ -108,7 +108,7 @@ def read_flags(
             if problem not in diagnostics.problems:
                 diagnostics.problems.append(problem)
             continue
-        if positionals is not None and not argument.startswith("-"):
+        if positionals is not None and (argument == "-" or not argument.startswith("-")):
             positionals.append(argument)
             continue
         name, equals, text = argument.lstrip("-").partition("=")

@@ -26,6 +26,13 @@ def test_needs_one_file(dkron: Dkron, command: str) -> None:
 
 
 @pytest.mark.parametrize("command", ["backup", "restore"])
+def test_a_dash_is_not_taken_for_a_file_or_a_flag(dkron: Dkron, tmp_path: Path, command: str) -> None:
+    result = dkron(command, "-", "--data-dir", str(tmp_path))
+    assert (result.code, result.out) == (2, "")
+    assert mentions(result.err, "pipe…name a file")
+
+
+@pytest.mark.parametrize("command", ["backup", "restore"])
 def test_accepts_the_options_of_the_agent(dkron: Dkron, tmp_path: Path, command: str) -> None:
     result = dkron(command, str(tmp_path / "file"), "--backend", "papyrus")
     assert result.code == 2
