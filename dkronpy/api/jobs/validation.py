@@ -36,7 +36,13 @@ from dkronpy.core.options.shell import SHELL_DESCRIPTION, find_lookalike_char, f
 from dkronpy.core.planner.dkron_compat import amend_dkron_job, lowercase_keys
 from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.planner.timing.exclusions import Exclusions, blackout_spans
-from dkronpy.core.planner.timing.fires import cached_next_fire, compile_schedule, next_fire, readable_schedule
+from dkronpy.core.planner.timing.fires import (
+    cached_next_fire,
+    compile_schedule,
+    has_one_fire_left,
+    next_fire,
+    readable_schedule,
+)
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.schedule.mistakes import find_schedule_mistakes
@@ -287,7 +293,7 @@ def find_last_fire_warnings(job: Job, exclusions: Exclusions) -> list[tuple[str,
     fire = cached_next_fire(schedule, job.since)
     if fire is None and schedule.grace is None and schedule.next(0) is not None:
         return [("schedule", "has no fire left, so the job only runs when you start it: write a future time")]
-    if fire is not None and (exclusion := exclusions.find(job, fire)) and schedule.next(fire) is None:
+    if fire is not None and (exclusion := exclusions.find(job, fire)) and has_one_fire_left(job):
         return [("schedule", f"has one fire left, which {exclusion.description} excludes: change one of them")]
     return []
 

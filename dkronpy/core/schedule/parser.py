@@ -21,6 +21,7 @@ from dkronpy.core.schedule.zones import Zone, get_zone_in_schedule, split_zone_p
 from dkronpy.core.values.schedule_error import ScheduleError
 from dkronpy.core.values.times import has_offset, parse_rfc3339, parse_time
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, parse_duration_with_unit
+from dkronpy.util.plain_text import pluralize
 
 MAX_SCHEDULE_CHARS: Final = 1000
 MAX_ICALENDAR_RULE_CHARS: Final = 10_000
@@ -141,7 +142,7 @@ def _prepare(text: str, timezone: Zone, hash: HashMethod) -> Callable[[str], Sch
         return lambda _: _parse_named(words[0].lower(), " ".join(words[1:]), timezone)
     texts, hash = cron
     if len(texts) != 6:
-        number = f"{len(texts)} field{'s' if len(texts) != 1 else ''}"
+        number = pluralize(len(texts), "field")
         seconds = "last" if hash is HashMethod.DSARI else "first"
         fix = f"write 5 (minute, hour, day of month, month, day of week), or 6 with seconds {seconds}"
         raise ScheduleError(f"the schedule has {number}: {fix}")
