@@ -8,6 +8,7 @@ import os
 import re
 import secrets
 import shlex
+import shutil
 import socket
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -195,7 +196,6 @@ _PASSWORD_PATTERN: Final = re.compile(r"(://[^/:@]*):[^/]*@")
 _SECRET_PATTERN: Final = re.compile(r"(?<=[?&])[^=&]*(?:password|authMechanismProperties)=[^&]*&?", re.IGNORECASE)
 _FILE_OPTION_PATTERN: Final = re.compile(r"[?&][^=&]+=(/[^&]+)")
 _LOOPBACK_PATTERN: Final = re.compile(r"(?:^|[/@,])(?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/,]|$)")
-_ETCD_NOTE: Final = f"Every server, this one too, needs the program etcd: {INSTALL_ADVICE}"
 _MAX_LOCAL_NODES: Final = 100
 
 
@@ -204,7 +204,7 @@ def build_join_grant(settings: Settings, nodes: Sequence[Member], key: str, *, a
     join = build_join_command(settings, nodes, key, agent=agent, with_secrets=True)
     paths = {name: getattr(settings, name.replace("-", "_")) for name in _GRANTED_FILE_SETTINGS}
     files = {} if agent else {name: path.read_bytes() for name, path in paths.items() if path is not None}
-    notes = [note for note in join.notes if note != _ETCD_NOTE]  # The installer looks for etcd itself.
+    notes = [note for note in join.notes if INSTALL_ADVICE not in note]  # The installer looks for etcd itself.
     return JoinGrant([*join.command.arguments[1:], "--encrypt", key], files, notes)
 
 
@@ -230,7 +230,10 @@ def build_join_command(
         arguments += _remote_node_flags(settings, agent=agent)
         notes += [*shared.machine_notes(), *_remote_node_notes(settings, agent=agent)]
     if not agent and settings.backend is Backend.EMBEDDED:
-        notes.append(_ETCD_NOTE)
+        if shutil.which(settings.etcd) is None:
+            notes.append(f"Every server, this one too, needs the program etcd: {INSTALL_ADVICE}")
+        elif not same_machine:
+            notes.append(f"The new server needs the program etcd: {INSTALL_ADVICE}")
     if tags := shlex.join(_SettingFlags(settings, ["tags"]).arguments):
         notes.append(f"Jobs that ask for the tags of {settings.node_name} only run there too if you add: {tags}")
     command = CommandLineSchema({SETTING_KEYS["encrypt"].variable: key} if key else {}, arguments + shared.arguments)

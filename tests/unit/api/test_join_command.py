@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import socket
+import sys
 from pathlib import Path
 
 import pytest
@@ -160,3 +161,13 @@ def test_the_restart_only_opens_the_server_to_other_machines(tmp_path: Path) -> 
     assert diff_settings(first, again) == (set(), {"bind-addr", "advertise-addr", "encrypt"})
     assert again.bind_addr == HostPort("0.0.0.0", first.bind_port)
     assert started(build_join_command(first, NODES, KEY, agent=False).restart).encrypt == bytes(range(32))
+
+
+def test_etcd_is_only_asked_for_where_it_may_be_missing() -> None:
+    def etcd_notes(join: JoinCommandSchema) -> list[str]:
+        return [note for note in join.notes if "program etcd" in note]
+
+    installed = f"--etcd={sys.executable}"
+    assert etcd_notes(remote("--etcd=/missing/etcd")) == [Mentions("this one too")]
+    assert etcd_notes(remote(installed)) == [Mentions("The new server needs")]
+    assert etcd_notes(build_join_command(server(installed), NODES, "", agent=False)) == []
