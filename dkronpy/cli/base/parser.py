@@ -156,7 +156,8 @@ class CommandParser(argparse.ArgumentParser):
             options = self._option_string_actions
             similar = hints.find_synonyms(word, options) or hints.find_typo(word, options)
         elif self.commands is None:
-            return ": ".join(filter(None, (f"unexpected argument {word!r}", hints.find_advice(self.prog))))
+            advice = f"did you mean --job {word}?" if "--job" in self._option_string_actions else ""
+            return ": ".join(filter(None, (f"unexpected argument {word!r}", hints.find_advice(self.prog) or advice)))
         else:
             problem = f"unknown command {word!r}"
             known = {each.name: each.command_names for each in self.subcommands.values()}

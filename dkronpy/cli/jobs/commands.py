@@ -5,8 +5,8 @@ A fire is a time at which a job is due. A shadow is a job whose fires are record
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Final, cast
 
@@ -169,8 +169,21 @@ def list_jobs(context: CommandContext, arguments: Namespace) -> None:
     context.output.print_rows(context.client.jobs(query), build_job_listing(context.now), empty)
 
 
+@contextmanager
+def _pointing_to_kept_runs(context: CommandContext, name: str) -> Generator[None]:
+    """Add a hint to the error about a missing job whose runs are still kept, so that it doesn't seem to be lost."""
+    try:
+        yield
+    except NotFound as error:
+        with suppress(NotFound):
+            if any(context.client.executions(name, limit=1)):
+                error.add_note(f"An ephemeral job deletes itself after a success: dkron execution list --job {name}")
+        raise
+
+
 def show_job(context: CommandContext, arguments: Namespace) -> None:
-    job = context.client.job(arguments.name)
+    with _pointing_to_kept_runs(context, arguments.name):
+        job = context.client.job(arguments.name)
     # Servers of 0.2.0 have no silences, and don't send `silenced`.
     shows_silences = context.output.format is OutputFormat.PRETTY and "silenced" in job
     silences = context.client.silences(job["name"]) if shows_silences else ()
@@ -284,7 +297,8 @@ def _describe_recipients(explanation: Explanation) -> Iterable[Detail]:
 
 
 def explain_job(context: CommandContext, arguments: Namespace) -> None:
-    explanation = context.client.explain(arguments.name, arguments.at, minute=True, around=_NEARBY_FIRE_COUNT)
+    with _pointing_to_kept_runs(context, arguments.name):
+        explanation = context.client.explain(arguments.name, arguments.at, minute=True, around=_NEARBY_FIRE_COUNT)
     definition = explanation["definition"] or {}
     defined_at = explanation["definition_since"]
     since = f"since {format_time(defined_at)}, by {explanation['definition_by']}" if defined_at else ""

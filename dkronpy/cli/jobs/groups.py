@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing
 from dkronpy.cli.base.parser import CommandParser
+from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:
     from dkronpy.client import GroupUse
@@ -51,7 +52,7 @@ def show_group(context: CommandContext, arguments: Namespace) -> None:
 
 def define_group(context: CommandContext, arguments: Namespace) -> None:
     group = context.client.define_group(arguments.group, arguments.max, arguments.description, take=arguments.detach)
-    context.output.print_result(group, f"Group {arguments.group} allows {arguments.max} runs at once.")
+    context.output.print_result(group, f"Group {arguments.group} allows {pluralize(group['max'], 'run')} at once.")
 
 
 def undefine_group(context: CommandContext, arguments: Namespace) -> None:

@@ -16,6 +16,7 @@ from dkronpy.core.options.script_fields import expand_script, find_script_mistak
 from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_choice
+from dkronpy.util.plain_text import join_with_and
 
 _Object = dict[Any, Any]
 MAX_REPORTED_FIELDS: Final = 50
@@ -227,7 +228,7 @@ def _find_executor(executor: object) -> PluginDescription | None:
 def _hint_other_executors(option: str) -> str:
     """Return the end of a message that names the executors which do have this option."""
     owners = sorted(name for name, executor in executors.known_executors().items() if option in option_types(executor))
-    return f"; it is an option of {' and '.join(owners)}" if owners else ""
+    return f"; it is an option of {join_with_and(owners)}" if owners else ""
 
 
 @functools.cache
