@@ -18,7 +18,7 @@ from dkronpy.cli.cluster.members import remove_node
 from dkronpy.client import Refused
 
 if TYPE_CHECKING:
-    from dkronpy.client import StoreMember
+    from dkronpy.client import ClusterStore, StoreMember
     from dkronpy.cluster.replication.control_socket import RecoveryPlan
 
 _RECOVER_DETAILS: Final = """\
@@ -86,8 +86,10 @@ def show_store(context: CommandContext, _arguments: Namespace) -> ExitCode:
         context.output.print_line(single if store["backend"] == "embedded" else outside)
     else:
         context.output.print_rows(store["members"], listing, "")
-        if spare_servers < 0:
+        if _lacks_quorum(store):
             context.remark("The store has no quorum.")
+        elif spare_servers < 0:
+            context.remark("The store still works, but too few of its servers answer: start the others again.")
         elif context.output.format is OutputFormat.PRETTY:
             context.output.print_line(f"Servers that may fail: {spare_servers}")
         for member in store["members"]:  # the table may have shortened the problems
@@ -102,7 +104,7 @@ def warn_if_quorum_lost(context: CommandContext) -> None:
         store = context.client.store()
     except Refused:  # the server is starting, or the user lacks permission; this hint must not fail the command
         return
-    if (store["tolerates"] or 0) >= 0:
+    if not _lacks_quorum(store):
         return
     context.output.flush()
     context.note("The store has no quorum. Its members:")
@@ -110,6 +112,12 @@ def warn_if_quorum_lost(context: CommandContext) -> None:
         revision = member.get("revision")
         state = member["problem"] if revision is None else _describe_revision(revision, member.get("decided_until"))
         context.note(sanitize(f"  {member['node']}: {state}"))
+
+
+def _lacks_quorum(store: ClusterStore) -> bool:
+    """The etcd of a crashed server goes on voting, so the store can work although most of its servers are down."""
+    works = any(member["state"] in ("leader", "follower") for member in store["members"])
+    return (store["tolerates"] or 0) < 0 and not works
 
 
 def _describe_revision(revision: int, decided: str | None) -> str:

@@ -106,11 +106,9 @@ def describe_failing_members(view: ClusterView) -> dict[str, str]:
     margin = f"the loss of {tolerance if tolerance > 0 else 'no'} more of its servers"
     running = {*(other.name for other in view.others), *view.unresponsive, *view.refusal_reasons}
     gone = [name for name in view.absent_voters if name not in running]
-    warnings = dict.fromkeys(
-        gone,
-        f"the store lacks {', '.join(gone)}, and survives {margin}: start it, start a new machine with its name, or "
-        f"run dkron cluster remove {''.join(gone[:1])}",
-    )
+    first = "".join(gone[:1])
+    fix = f"start {first} again, start a new machine with its name, or run dkron cluster remove {first}"
+    warnings = dict.fromkeys(gone, f"the store lacks {', '.join(gone)}, and survives {margin}: {fix}")
     for name in view.absent_voters:
         if name in view.refusal_reasons:
             problem = describe_refusals({name: view.refusal_reasons[name]})

@@ -449,3 +449,14 @@ def test_all_formats(dkron: Dkron, server: FakeServer, monkeypatch: pytest.Monke
     assert json.loads(printed["json"]) == yaml.safe_load(printed["yaml"])
     text = "".join(f"--- {form}\n{out}" for form, out in printed.items())
     test_formats.check(name.replace(" ", "-"), text)
+
+
+@pytest.mark.parametrize(("state", "verdict"), [("leader", "still works"), ("unavailable", "has no quorum")])
+def test_a_store_whose_servers_have_crashed_may_still_work(
+    dkron: Dkron, server: FakeServer, state: str, verdict: str
+) -> None:
+    members = [KEEPER | {"state": state}, SILENT, SILENT | {"node": "n3"}]
+    server.on("GET", "/v1/store", STORE | {"members": members, "tolerates": -1})
+    result = dkron("cluster", "status", "--format=pretty")
+    assert result.code == 4
+    assert result.out.splitlines()[-1].startswith(f"The store {verdict}")
