@@ -7,7 +7,7 @@ from argparse import Namespace
 from collections.abc import Sequence
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import StdoutError, sanitize
+from dkronpy.cli.base.output import OutputFormat, StdoutError, sanitize
 from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.cli.commands import build_parser, find_positional_words
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Untrusted
@@ -26,6 +26,8 @@ def main(argv: Sequence[str] | None = None) -> int:
                 code: int = arguments.run(context, arguments) or ExitCode.OK
                 context.output.flush()
                 context.warn_if_stale()
+                if getattr(arguments, "dry_run", False) and context.output.format is OutputFormat.PRETTY:
+                    context.note("This was a dry run: nothing was changed.")
             except (CommandError, ClientError) as error:
                 context.output.flush()
                 code = _report_error(error, arguments.parser.prog)

@@ -10,13 +10,13 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.files import warn_of_unread_files
 from dkronpy.cli.base.output import format_pairs
 from dkronpy.cli.base.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_relative
 from dkronpy.cli.jobs.apply.changes import print_changes
 from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
 from dkronpy.cli.jobs.details import describe_placement
+from dkronpy.cli.jobs.edit import warn_of_set_mistakes
 from dkronpy.cli.jobs.scripts import find_local_file, read_script
 from dkronpy.cli.jobs.secret_files import SecretFiles
 from dkronpy.client import Conflict, NotFound
@@ -113,6 +113,7 @@ def add_commands_to(group: CommandParser) -> None:
 
 def create_job(context: CommandContext, arguments: Namespace) -> None:
     name = arguments.name
+    arguments.executor = dict(arguments.set).get("executor", arguments.executor)
     executor = _fetch_executor(context, arguments.executor)
     files = SecretFiles(context, name)
     options = files.resolve("--option", arguments.option, _get_option_types(executor))
@@ -136,7 +137,7 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
         context.warn(f"warning: --command: {file} is a file here, which nodes won't find. To send it along: {fix}")
     elif (arguments.command or "").startswith("@"):
         context.warn("warning: --command: no file is read, so the command keeps its @. --script FILE sends a script")
-    warn_of_unread_files(context, set=arguments.set)
+    warn_of_set_mistakes(context, arguments.set)
     if arguments.dry_run:
         print_changes(context, [preview], detailed=True)
         for secret, new in files.secrets.items():

@@ -66,7 +66,10 @@ OTHERS = {
     "dkron job export": "files: test_export.py",
     "dkron job schema": "always JSON: test_check.py",
 }
-NOTES_BESIDE_TABLES = {"job backfill": "3 left out: has run\n"}
+NOTES = {
+    ("job backfill", "tabular"): "3 left out: has run\n",
+    ("job backfill", "pretty"): "This was a dry run: nothing was changed.\n",
+}
 GROUPS = [
     {
         "name": name,
@@ -441,7 +444,7 @@ def test_all_formats(dkron: Dkron, server: FakeServer, monkeypatch: pytest.Monke
     for form, width in (("pretty", 80), ("pretty", 200), ("tabular", 80), ("json", 80), ("yaml", 80)):
         monkeypatch.setenv("COLUMNS", str(width))
         result = dkron(*name.split(), *argv, "--format", form)
-        assert (result.code, result.err) == (0, NOTES_BESIDE_TABLES.get(name, "") if form == "tabular" else "")
+        assert (result.code, result.err) == (0, NOTES.get((name, form), ""))
         assert "\x1b" not in result.out
         if form == "pretty" and result.out.count("\n") > 1:  # more than a single sentence
             assert all(len(line) <= width for line in result.out.splitlines())

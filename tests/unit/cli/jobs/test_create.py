@@ -66,6 +66,25 @@ def test_options_set_fields(dkron: Dkron, server: FakeServer) -> None:
     }
 
 
+def test_an_executor_from_set_gets_no_option_of_the_shell(dkron: Dkron, server: FakeServer) -> None:
+    dkron("job", "create", "a", "--set", "executor=http", "--set", "executor_config.url=http://shop/bill")
+    assert server.seen("PUT")[0].body["executor_config"] == {"url": "http://shop/bill"}
+
+
+def test_a_value_that_a_later_one_replaces_gets_a_warning(dkron: Dkron) -> None:
+    groups = ("--set=concurrency_groups=db", "--set=concurrency_groups=net")
+    (warning,) = dkron(
+        "job", "create", "a", "--command=x", *groups, "--set=retries=1", "--set=retries=1"
+    ).err.splitlines()
+    assert warning == Mentions("--set concurrency_groups … only the last value")
+
+
+def test_a_dry_run_tells_people_that_nothing_was_created(dkron: Dkron) -> None:
+    command = ("job", "create", "a", "--command=x", "--dry-run")
+    assert "nothing was changed" in dkron(*command, "--format=pretty").err
+    assert not dkron(*command, "--format=tabular").err
+
+
 def test_any_executor(dkron: Dkron, server: FakeServer) -> None:
     options = ("--option", "image=busybox", "--option", "a.b=c=d", "--command", "date")
     dkron("job", "create", "a", "--executor", "docker", *options)
