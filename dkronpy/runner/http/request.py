@@ -52,8 +52,9 @@ class RequestTemplate:
         for name, value in route.headers.items():
             if _CONTROL_CHARACTER_PATTERN.search(value):
                 raise ValueError(f"the header {name} has a control character, such as a line break: remove it")
-        self._own_length = _parse_length(route.headers["Content-Length"]) if "content-length" in names else None
-        self._needs_length = self._own_length is None and route.headers.pop("Content-Length", None) is not None
+        # Only the body can say where it ends. Headers that were copied from another request would cut or garble it.
+        route.headers.popall("Transfer-Encoding", None)
+        self._needs_length = route.headers.popall("Content-Length", None) is not None
         self._has_own_type = "content-type" in names
         self._own_id = route.headers.get(ID_HEADER)
         self._start = f"{parts.method} {url.origin() if route.proxy and not route.is_ssl() else ''}"
@@ -67,9 +68,7 @@ class RequestTemplate:
         head = f"{self._start}{target or '/'} HTTP/1.1\r\n{self._headers}"
         if not self._has_own_type and (body or self.route.method in self.route.POST_METHODS):
             head += f"Content-Type: {_guess_content_type(body)}\r\n"
-        if self._own_length is not None:
-            body = body[: self._own_length]
-        elif body or self._needs_length:
+        if body or self._needs_length:
             head += f"Content-Length: {len(body)}\r\n"
         if self._own_id is None:
             head += f"{ID_HEADER}: {webhook_id}\r\n"
@@ -106,12 +105,6 @@ def follow_redirect(parts: RequestParts, target: str, status: int, location: str
 def drops_body(method: str, status: int) -> bool:
     """Return whether a redirect turns the request into a GET without a body, as it does in browsers."""
     return method != "HEAD" if status == 303 else status in (301, 302) and method == "POST"
-
-
-def _parse_length(text: str) -> int:
-    if not (text.isascii() and text.isdecimal()):
-        raise ValueError("the header Content-Length is not a number: remove it")
-    return int(text)
 
 
 def _guess_content_type(body: bytes) -> str:

@@ -72,6 +72,20 @@ async def test_the_default_headers(client: HttpJobClient, method: str, body: str
     assert seen.headers.keys() == {"host", "accept", "accept-encoding", "user-agent", "webhook-id"}
 
 
+@pytest.mark.parametrize(
+    "header", ["Content-Length: 18", "content-length: 99", "Content-Length: many", "Transfer-Encoding: chunked"]
+)
+async def test_a_copied_header_does_not_change_where_the_body_ends(client: HttpJobClient, header: str):
+    body = '{"city": "Zürich"}'
+    with threaded_server() as server:
+        config = {"body": body, "headers": json.dumps([header]), "signingSecret": NEW, "timeout": "10s"}
+        assert await call(client, server.url, **config) == ""
+    (seen,) = server.calls
+    assert seen.body == body.encode()
+    assert "transfer-encoding" not in seen.headers
+    verify(NEW, seen)
+
+
 async def test_responses_that_have_no_body_or_precede_the_real_one(client: HttpJobClient):
     with threaded_server(lambda _: (200, {"Content-Length": "5"})) as server:
         assert await call(client, server.url, "HEAD") == ""

@@ -133,7 +133,6 @@ async def test_a_name_that_can_not_exist():
     ("user", "header", "reason"),
     [
         ("", "X-Key: a\x01b", r"X-Key.*control character"),
-        ("", "Content-Length: many", r"Content-Length.*number"),
         ("ann:pw@", "Authorization: Bearer x", r"login.*Authorization"),
     ],
 )
