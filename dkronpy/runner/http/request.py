@@ -43,12 +43,15 @@ class RequestTemplate:
         """Raises ValueError and InvalidProxyError."""
         url = URL(parts.server)
         tls = parts.tls or https_context()  # A proxy may need it, even if the server doesn't.
-        self.route = route = aiohttp.ClientRequest(parts.method, url, headers=parts.headers, ssl=tls)
+        self.route = route = aiohttp.ClientRequest(parts.method, url.origin(), headers=parts.headers, ssl=tls)
         if not parts.bypass_proxy:
             route_through_proxy(route)
         names = {name.lower() for name, _ in parts.headers}
-        if (url.raw_user or url.raw_password) and "authorization" in names:
-            raise ValueError("the URL has a login, and there is a header Authorization: remove one")
+        if url.user or url.password:
+            if "authorization" in names:
+                raise ValueError("the URL has a login, and there is a header Authorization: remove one")
+            # Left to itself, aiohttp would encode the login as Latin-1.
+            route.headers["Authorization"] = aiohttp.encode_basic_auth(url.user or "", url.password or "", "utf-8")
         for name, value in route.headers.items():
             if _CONTROL_CHARACTER_PATTERN.search(value):
                 raise ValueError(f"the header {name} has a control character, such as a line break: remove it")

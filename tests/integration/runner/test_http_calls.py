@@ -86,6 +86,14 @@ async def test_a_copied_header_does_not_change_where_the_body_ends(client: HttpJ
     verify(NEW, seen)
 
 
+@pytest.mark.parametrize(("written", "login"), [("ann:pä", "ann:pä"), ("ann:5%E2%82%AC", "ann:5€"), ("ann", "ann:")])
+async def test_the_login_in_a_url_is_sent_as_utf_8(client: HttpJobClient, written: str, login: str):
+    with threaded_server() as server:
+        assert await call(client, server.url.replace("//", f"//{written}@")) == ""
+    (seen,) = server.calls
+    assert seen.headers["authorization"] == f"Basic {base64.b64encode(login.encode()).decode()}"
+
+
 async def test_responses_that_have_no_body_or_precede_the_real_one(client: HttpJobClient):
     with threaded_server(lambda _: (200, {"Content-Length": "5"})) as server:
         assert await call(client, server.url, "HEAD") == ""
