@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from argparse import Namespace
+from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
@@ -116,7 +117,9 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
     arguments.executor = dict(arguments.set).get("executor", arguments.executor)
     executor = _fetch_executor(context, arguments.executor)
     files = SecretFiles(context, name)
-    options = files.resolve("--option", arguments.option, _get_option_types(executor))
+    option_types = _get_option_types(executor)
+    options = files.resolve("--option", arguments.option, option_types)
+    _warn_of_repeated_lists(context, arguments.option, option_types)
     job = _build_definition(arguments, options, files.resolve("--env", arguments.env, {}))
     edit = shlex.join(["dkron", "job", "edit", name, *(["--script", arguments.script] if arguments.script else [])])
     exists_error = CommandError(f"job {name} already exists: change it with `{edit}`")
@@ -196,6 +199,14 @@ def _get_option_types(executor: Executor | None) -> dict[str, str]:
     types: dict[str, str] = {option["name"]: option["type"] for option in executor["options"]}
     # Servers up to 0.2.0 declare the private key of the ssh executor as plain text.
     return {**types, "key": "key"} if executor["name"] == "ssh" else types
+
+
+def _warn_of_repeated_lists(context: CommandContext, pairs: Sequence[tuple[str, str]], types: dict[str, str]) -> None:
+    """Users of curl or Docker expect a repeated option, such as `headers`, to add to a list."""
+    for name, count in Counter(name for name, _ in pairs).items():
+        if count > 1 and types.get(name) == "list":
+            fix = f"""write them as one JSON list, as in --option '{name}=["first", "second"]'"""
+            context.warn(f"warning: --option {name}: only the last of its {count} values is used: {fix}")
 
 
 def _build_definition(arguments: Namespace, options: dict[str, str], env: dict[str, str]) -> dict[str, Any]:

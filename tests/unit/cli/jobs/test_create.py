@@ -96,6 +96,16 @@ def test_any_executor(dkron: Dkron, server: FakeServer) -> None:
     }
 
 
+def test_a_warning_says_that_a_repeated_option_does_not_add_to_a_list(dkron: Dkron, server: FakeServer) -> None:
+    options = [{"name": "headers", "type": "list"}, {"name": "expectCode", "type": "list"}]
+    server.on("GET", "/v1/executors/http", {"name": "http", "nodes": ["n1"], "options": options})
+    given = ("--option", "headers=X-A: 1", "--option", "headers=X-B: 2", "--option", "expectCode=200")
+    result = dkron("job", "create", "a", "--executor", "http", *given)
+    assert (result.code, server.seen("PUT")[0].body["executor_config"]["headers"]) == (0, "X-B: 2")
+    (warning,) = result.err.splitlines()
+    assert mentions(warning, "warning: --option headers…only the last…JSON list")
+
+
 def test_a_check_of_data(dkron: Dkron, server: FakeServer) -> None:
     dkron("job", "create", "a", "--executor", "sql", "--option", "statement=SELECT 1", "--fail-if", "rows > 0")
     assert server.seen("PUT")[0].body["executor_config"] == {"statement": "SELECT 1", "fail_if": "rows > 0"}
