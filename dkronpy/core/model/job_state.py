@@ -53,6 +53,14 @@ class EarlyFires(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     fires: bytes = b""
 
 
+class EarlierWork(msgspec.Struct, frozen=True, gc=False):
+    """What a job had to do at a one-time fire, before it was edited for a follow-up."""
+
+    fire: TimeNs
+    executor: str
+    executor_config: dict[str, str]
+
+
 class StandbyResults(msgspec.Struct, frozen=True, gc=False):
     """The results of a job's runs that have ended on a standby cluster after `since`. `state` holds only their counts,
     their newest status and problem, and finished parent runs. `changes` counts the updates of `state`."""
@@ -136,6 +144,8 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """On a standby cluster, the results that the active cluster has yet to merge into its state."""
     absorbed: StandbyResults | None = None
     """The newest results from a standby cluster that were merged into this state."""
+    earlier_work: tuple[EarlierWork, ...] = ()
+    """What the unfinished runs from before a follow-up have to do."""
 
     @property
     def ended_count(self) -> int:

@@ -15,6 +15,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import AdoptionProgress, JobState
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.counters import restore_counters
+from dkronpy.core.planner.follow_ups import keep_earlier_work
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
 from dkronpy.core.planner.state.load import Bottleneck
@@ -172,7 +173,10 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     for edit in edits:
         if edit.restored is not None and (not deletions or edit.since > deletions[-1]):
             state = restore_counters(state, edit.restored)
-    state = _apply_shadow_changes(state, [backlog.adopted, *(edit.job for edit in edits)])
+    definitions = [backlog.adopted, *(edit.job for edit in edits)]
+    state = _apply_shadow_changes(state, definitions)
+    if not deletions and (backlog.adopted is not None or len(edits) > 1):  # New and deleted jobs have none.
+        state = keep_earlier_work(scheduler, name, state, definitions)
     decided = max((sweep.to for sweep in scheduler.cursor.sweeps), default=0)
     spent = state.spent and newest is not None and newest.ephemeral and not find_renewal(backlog.adopted, edits)
     state = replace(state, adopted=since, adopting=None, decided=decided, settled=settled, spent=spent)

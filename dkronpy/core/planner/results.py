@@ -21,6 +21,7 @@ from dkronpy.core.options.checks import CheckStatus, check_status, is_check
 from dkronpy.core.planner.ancestry.parent_runs import describe_missing_data
 from dkronpy.core.planner.counters import count_execution
 from dkronpy.core.planner.dependents import remember_dependents, remove_from_store
+from dkronpy.core.planner.follow_ups import keep_earlier_work
 from dkronpy.core.planner.hooks import RunEnding
 from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
 from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
@@ -204,6 +205,8 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
     if success and job.ephemeral and not _is_fire_of_predecessor(scheduler, job, run.first):
         state = replace(state, spent=True)
         scheduler.timeline.remove(job.name)
+    if state.earlier_work:
+        state = keep_earlier_work(scheduler, job.name, state, ())
     step.set_state(scheduler.states, job.name, state)
     remember_dependents(scheduler, run, success=success)
 

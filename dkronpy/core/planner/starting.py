@@ -25,6 +25,7 @@ from dkronpy.core.model.runs.execution import (
 from dkronpy.core.model.runs.trial import is_trial_of
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.external_runs import decide_external_fire, is_reported
+from dkronpy.core.planner.follow_ups import find_work
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.placement.chain_variables import build_chain_env, build_parents_file, without_private_data
 from dkronpy.core.planner.placement.targeting import build_automatic_env
@@ -264,17 +265,19 @@ def add_run(scheduler: SchedulerState, step: Step, executions: list[Execution]) 
 
 def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, execution: Execution) -> None:
     """Add the dispatch for an execution to the step. The leader sends it after the commit."""
-    env = build_automatic_env(job, execution, scheduler.states.get(job.name), scheduler.epoch)
+    state = scheduler.states.get(job.name)
+    work = find_work(job, state, execution)
+    env = build_automatic_env(job, execution, state, scheduler.epoch)
     env.update(scheduler.env)
     execution = without_private_data(execution, job)
     message = Dispatch(
         *execution.key,
-        job.executor,
-        job.executor_config,
+        work.executor,
+        work.executor_config,
         env,
         execution.env,
         bool(job.processors),
-        chain_env=build_chain_env(execution, job.executor),
+        chain_env=build_chain_env(execution, work.executor),
         parents=build_parents_file(execution),
     )
     step.dispatches.append(PendingDispatch(message, execution.spool))

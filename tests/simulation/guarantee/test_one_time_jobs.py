@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.cluster.leader.retry import retry
-from dkronpy.core.model.job import Catchup, Job
+from dkronpy.core.model.job import Catchup, Job, RetryPolicy
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, MILLISECOND, SECOND
@@ -34,6 +34,8 @@ class OneTimeWorld(World):
         self.fail_rate = 0
         self.duration = MILLISECOND
         self.to_delete: list[str] = []
+        self.sent: list[tuple[int, str]] = []
+        """The attempt and the option `command` of each dispatch."""
         self.take_lead()
         for job in jobs:
             self.put(job)
@@ -44,6 +46,7 @@ class OneTimeWorld(World):
 
     def _carry_out(self, step: Step) -> None:
         self.to_delete += step.finished_ephemeral_jobs
+        self.sent += [(each.dispatch.attempt, each.dispatch.config.get("command", "")) for each in step.dispatches]
         super()._carry_out(step)
 
     @property
@@ -95,6 +98,49 @@ def test_a_new_time_fires_if_it_is_set_during_the_run_or_after_it(has_succeeded:
     assert (world.starts, world.to_delete) == (1, [])
     world.advance(5 * SECOND)
     assert (world.starts, world.to_delete) == (2, ["once"])
+
+
+def doing(command: str, job: Job) -> Job:
+    retry = RetryPolicy(initial=20 * SECOND)
+    return replace(job, executor="shell", executor_config={"command": command}, retries=1, retry=retry)
+
+
+@pytest.mark.parametrize("changes_leader", [False, True])
+def test_retries_keep_their_work_after_follow_ups(changes_leader: bool) -> None:
+    world = OneTimeWorld(doing("first", ONCE))
+    world.fail_rate = 1
+    world.advance(3 * SECOND)
+    world.put(doing("mended", ONCE))
+    world.put(doing("second", AGAIN))
+    world.advance(9 * SECOND)
+    world.put(doing("third", replace(ONCE, schedule="@at 2027-01-15T08:00:40Z")))
+    world.advance(SECOND)
+    if changes_leader:
+        world.take_lead()
+    world.fail_rate = 0
+    world.advance(22 * SECOND)
+    assert (world.store.states["once"].earlier_work, world.to_delete) == ((), [])
+    world.advance(10 * SECOND)
+    assert world.sent == [(1, "first"), (1, "second"), (2, "mended"), (2, "second"), (1, "third")]
+    assert world.to_delete == ["once"]
+
+
+def test_a_queued_run_keeps_its_work_after_a_follow_up() -> None:
+    world = OneTimeWorld(doing("first", replace(ONCE, tags={"role": "absent"}, wait_for_target=HOUR)))
+    world.advance(3 * SECOND)
+    assert not world.sent
+    world.put(doing("second", AGAIN))
+    world.advance(10 * SECOND)
+    assert world.sent == [(1, "first"), (1, "second")]
+
+
+def test_the_retry_of_a_recurring_job_runs_its_newest_definition() -> None:
+    world = OneTimeWorld(doing("first", replace(ONCE, schedule="1 * * * * *")))
+    world.fail_rate = 1
+    world.advance(3 * SECOND)
+    world.put(doing("second", replace(ONCE, schedule="@at 2027-01-15T09:00:00Z")))
+    world.advance(25 * SECOND)
+    assert world.sent == [(1, "first"), (2, "second")]
 
 
 def test_a_follow_up_whose_time_passes_without_a_leader_runs_late() -> None:

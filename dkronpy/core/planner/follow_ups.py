@@ -1,0 +1,43 @@
+"""Keeps the work of a one-time fire apart from that of its follow-up, which is the same job with a later time.
+
+A retry normally runs the job's newest definition, so that an edit can mend it. After a follow-up, that would lose the
+earlier work and do the later work twice. So the job's state keeps the earlier work until its run has ended."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import pairwise
+
+from msgspec.structs import replace
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import EarlierWork, JobState
+from dkronpy.core.model.runs.execution import Execution, Trigger
+from dkronpy.core.planner.ancestry.parent_runs import MAX_PARENT_RUNS_BYTES
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.timing.fires import is_follow_up, next_fire
+from dkronpy.core.values.differences import json_size
+
+
+def keep_earlier_work(scheduler: SchedulerState, name: str, state: JobState, history: Sequence[Job | None]) -> JobState:
+    """Return the state with the work of the job's unfinished runs for which one of these definitions, ordered oldest
+    first, is a follow-up. The work may take the room in the state that dependent jobs have for their parents' runs."""
+    runs = [run.first for run in scheduler.runs.of_job(name) if not run.is_complete]
+    fires = {run.fire for run in runs if run.trigger is Trigger.SCHEDULE}
+    kept = [work for work in state.earlier_work if work.fire in fires]
+    for old, new in pairwise(history) if fires else ():
+        if old is None or new is None or not is_follow_up(old, new) or (schedule := scheduler.schedule(old)) is None:
+            continue
+        for fire in fires.difference(each.fire for each in kept):
+            work = EarlierWork(fire, old.executor, old.executor_config)
+            is_last_fire = next_fire(old, schedule, fire - 1) == fire and next_fire(old, schedule, fire) is None
+            if is_last_fire and json_size([*kept, work]) <= MAX_PARENT_RUNS_BYTES:
+                kept.append(work)
+    return replace(state, earlier_work=tuple(kept)) if kept or state.earlier_work else state
+
+
+def find_work(job: Job, state: JobState | None, execution: Execution) -> Job | EarlierWork:
+    """Return the executor and the options that an execution runs."""
+    if state is None or not state.earlier_work or execution.trigger is not Trigger.SCHEDULE:
+        return job
+    return next((work for work in state.earlier_work if work.fire == execution.fire), job)
