@@ -148,10 +148,6 @@ _WEB_PAGE_PATTERN: Final = re.compile(rb"\s*<(?:!doctype html|html)", re.IGNOREC
 """A service's web site or a proxy's sign-in page may respond with status 200, although nothing was delivered."""
 
 
-def json_size(body: Json) -> int:
-    return len(msgspec.json.encode(body))
-
-
 async def post(url: str, body: object, service: str, *, authorization: str = "", secrets: Sequence[str] = ()) -> bytes:
     """Send JSON, and return the response body. Raises DeliveryError."""
     return await _call("POST", url, msgspec.json.encode(body), service, authorization, secrets)

@@ -6,7 +6,8 @@ from __future__ import annotations
 from typing import Final
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import Json, json_size, post
+from dkronpy.core.values.differences import json_size
+from dkronpy.features.alerts.messages.http import Json, post
 from dkronpy.features.alerts.messages.markup import Markdown
 from dkronpy.features.alerts.messages.message import AlertMessage
 from dkronpy.features.alerts.messages.shortening import shorten_to_fit

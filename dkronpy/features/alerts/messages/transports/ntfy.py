@@ -7,7 +7,8 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import Json, json_size, post
+from dkronpy.core.values.differences import json_size
+from dkronpy.features.alerts.messages.http import Json, post
 from dkronpy.features.alerts.messages.markup import main_links, without_links
 from dkronpy.features.alerts.messages.message import AlertMessage, Tone, body_text
 from dkronpy.features.alerts.messages.shortening import shorten_to_fit

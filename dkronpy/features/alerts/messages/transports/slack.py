@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import Json, json_size, post
+from dkronpy.core.values.differences import json_size
+from dkronpy.features.alerts.messages.http import Json, post
 from dkronpy.features.alerts.messages.markup import SlackMarkup
 from dkronpy.features.alerts.messages.message import AlertMessage, MessageSection, defuse_markup
 from dkronpy.features.alerts.messages.shortening import shorten_to_fit, truncate, utf16_length

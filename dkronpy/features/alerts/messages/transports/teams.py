@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import DeliveryError, Json, json_size, post
+from dkronpy.core.values.differences import json_size
+from dkronpy.features.alerts.messages.http import DeliveryError, Json, post
 from dkronpy.features.alerts.messages.message import AlertMessage, MessageSection, Tone, defuse_markup, to_paragraph
 from dkronpy.features.alerts.messages.shortening import shorten_to_fit
 from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage
