@@ -50,8 +50,9 @@ class RequestTemplate:
         if url.user or url.password:
             if "authorization" in names:
                 raise ValueError("the URL has a login, and there is a header Authorization: remove one")
-            # Left to itself, aiohttp would encode the login as Latin-1.
-            route.headers["Authorization"] = aiohttp.encode_basic_auth(url.user or "", url.password or "", "utf-8")
+            # Receivers may rely on the Latin-1 of releases up to 0.3.0, which could not send other characters at all.
+            encoding = "latin-1" if max(f"{url.user}{url.password}") <= "\xff" else "utf-8"
+            route.headers["Authorization"] = aiohttp.encode_basic_auth(url.user or "", url.password or "", encoding)
         for name, value in route.headers.items():
             if _CONTROL_CHARACTER_PATTERN.search(value):
                 raise ValueError(f"the header {name} has a control character, such as a line break: remove it")

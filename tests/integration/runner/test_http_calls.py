@@ -86,12 +86,14 @@ async def test_a_copied_header_does_not_change_where_the_body_ends(client: HttpJ
     verify(NEW, seen)
 
 
-@pytest.mark.parametrize(("written", "login"), [("ann:pä", "ann:pä"), ("ann:5%E2%82%AC", "ann:5€"), ("ann", "ann:")])
-async def test_the_login_in_a_url_is_sent_as_utf_8(client: HttpJobClient, written: str, login: str):
+@pytest.mark.parametrize(
+    ("written", "login"), [("ann:pä", b"ann:p\xe4"), ("ann:5%E2%82%AC", "ann:5€".encode()), ("ann", b"ann:")]
+)
+async def test_a_login_is_sent_as_utf_8_unless_it_fits_latin_1(client: HttpJobClient, written: str, login: bytes):
     with threaded_server() as server:
         assert await call(client, server.url.replace("//", f"//{written}@")) == ""
     (seen,) = server.calls
-    assert seen.headers["authorization"] == f"Basic {base64.b64encode(login.encode()).decode()}"
+    assert seen.headers["authorization"] == f"Basic {base64.b64encode(login).decode()}"
 
 
 async def test_responses_that_have_no_body_or_precede_the_real_one(client: HttpJobClient):
