@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -71,6 +71,15 @@ def warn_of_unread_files(context: CommandContext, **pairs_by_option: Iterable[tu
             if re.fullmatch(_FILE_NAME_PATTERN, file) or os.path.isfile(file) or _is_password_name(name):
                 fix = f'write {name}="$(cat FILE)", or keep a password in a secret: dkron secret set --help'
                 context.warn(f"warning: --{option} {name}: no file is read, so the value keeps its @. Instead, {fix}")
+
+
+def warn_of_repeats(context: CommandContext, **pairs_by_option: Sequence[tuple[str, str]]) -> None:
+    """Warn of each `NAME=VALUE` that a later one replaces. Users of curl or Docker expect the values to add up."""
+    for option, pairs in pairs_by_option.items():
+        last_values = dict(pairs)
+        fix = 'one JSON list, such as ["a", "b"]' if option == "option" else "a list in a job file"
+        for name in dict.fromkeys(name for name, value in pairs if value != last_values[name]):
+            context.warn(f"warning: --{option} {name}: only the last value is used. For several values, write {fix}")
 
 
 def _is_password_name(name: str) -> bool:

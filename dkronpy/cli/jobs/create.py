@@ -5,19 +5,18 @@ from __future__ import annotations
 import re
 import shlex
 from argparse import Namespace
-from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
+from dkronpy.cli.base.files import warn_of_repeats, warn_of_unread_files
 from dkronpy.cli.base.output import format_pairs
 from dkronpy.cli.base.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_relative
 from dkronpy.cli.jobs.apply.changes import print_changes
 from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
 from dkronpy.cli.jobs.details import describe_placement
-from dkronpy.cli.jobs.edit import warn_of_set_mistakes
 from dkronpy.cli.jobs.scripts import find_local_file, read_script
 from dkronpy.cli.jobs.secret_files import SecretFiles
 from dkronpy.client import Conflict, NotFound
@@ -117,9 +116,7 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
     arguments.executor = dict(arguments.set).get("executor", arguments.executor)
     executor = _fetch_executor(context, arguments.executor)
     files = SecretFiles(context, name)
-    option_types = _get_option_types(executor)
-    options = files.resolve("--option", arguments.option, option_types)
-    _warn_of_repeated_lists(context, arguments.option, option_types)
+    options = files.resolve("--option", arguments.option, _get_option_types(executor))
     job = _build_definition(arguments, options, files.resolve("--env", arguments.env, {}))
     edit = shlex.join(["dkron", "job", "edit", name, *(["--script", arguments.script] if arguments.script else [])])
     exists_error = CommandError(f"job {name} already exists: change it with `{edit}`")
@@ -140,7 +137,8 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
         context.warn(f"warning: --command: {file} is a file here, which nodes won't find. To send it along: {fix}")
     elif (arguments.command or "").startswith("@"):
         context.warn("warning: --command: no file is read, so the command keeps its @. --script FILE sends a script")
-    warn_of_set_mistakes(context, arguments.set)
+    warn_of_unread_files(context, set=arguments.set)
+    warn_of_repeats(context, set=arguments.set, option=arguments.option)
     if arguments.dry_run:
         print_changes(context, [preview], detailed=True)
         for secret, new in files.secrets.items():
@@ -199,14 +197,6 @@ def _get_option_types(executor: Executor | None) -> dict[str, str]:
     types: dict[str, str] = {option["name"]: option["type"] for option in executor["options"]}
     # Servers up to 0.2.0 declare the private key of the ssh executor as plain text.
     return {**types, "key": "key"} if executor["name"] == "ssh" else types
-
-
-def _warn_of_repeated_lists(context: CommandContext, pairs: Sequence[tuple[str, str]], types: dict[str, str]) -> None:
-    """Users of curl or Docker expect a repeated option, such as `headers`, to add to a list."""
-    for name, count in Counter(name for name, _ in pairs).items():
-        if count > 1 and types.get(name) == "list":
-            fix = f"""write them as one JSON list, as in --option '{name}=["first", "second"]'"""
-            context.warn(f"warning: --option {name}: only the last of its {count} values is used: {fix}")
 
 
 def _build_definition(arguments: Namespace, options: dict[str, str], env: dict[str, str]) -> dict[str, Any]:

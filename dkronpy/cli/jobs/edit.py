@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.files import warn_of_unread_files
+from dkronpy.cli.base.files import warn_of_repeats, warn_of_unread_files
 from dkronpy.cli.base.parser import CommandParser, add_pairs
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
@@ -104,7 +104,8 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
 def _edit_by_options(context: CommandContext, job: Job, etag: str, arguments: Namespace) -> None:
     if (arguments.command or "").startswith("@"):
         raise UsageError("--command reads no file: --script FILE sends a script")
-    warn_of_set_mistakes(context, arguments.set)
+    warn_of_unread_files(context, set=arguments.set)
+    warn_of_repeats(context, set=arguments.set)
     changed = _apply_options(job, arguments)
     try:
         _require_name(changed, job["name"])
@@ -114,14 +115,6 @@ def _edit_by_options(context: CommandContext, job: Job, etag: str, arguments: Na
     except Conflict as error:
         raise CommandError(f"someone else has just changed job {job['name']}: try again") from error
     _print_change(context, job, change)
-
-
-def warn_of_set_mistakes(context: CommandContext, pairs: Sequence[tuple[str, str]]) -> None:
-    """Warn of values of --set that look like files, and of those that a later value replaces."""
-    warn_of_unread_files(context, set=pairs)
-    last_values = dict(pairs)
-    for field in dict.fromkeys(field for field, value in pairs if value != last_values[field]):
-        context.warn(f"warning: --set {field}: only the last value counts. Set a longer list with `dkron apply`")
 
 
 def _apply_options(job: Job, arguments: Namespace) -> dict[str, Any]:
