@@ -15,6 +15,8 @@ from dkronpy.client import ClientError, NotFound
 if TYPE_CHECKING:
     from dkronpy.client import Execution
 
+_MAX_KILL_COMMANDS = 3
+
 
 def list_unfinished(context: CommandContext, job: str) -> list[Execution]:
     """Return the unfinished executions of a job, which may have been deleted, in the order in which to end them."""
@@ -77,5 +79,8 @@ def _note_continuing(context: CommandContext, job: str, executions: Sequence[Exe
         context.note(f"A run of {job} continues. To end it:")
     elif executions:
         context.note(f"{len(executions)} executions of {job} continue. To end them:")
+    if len(executions) > _MAX_KILL_COMMANDS:
+        context.note(f"  dkron job kill {job}")
+        return
     for execution in executions:
         context.note(sanitize(f"  dkron execution kill {job} {shlex.quote(execution['id'])}"))

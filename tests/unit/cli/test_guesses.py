@@ -102,6 +102,8 @@ def test_job_kill_ends_the_executions_of_a_deleted_job(dkron: Dkron, server: Fak
         server.on("GET", f"/v1/jobs/{job}/executions", problem(404, "there is no job"))
     assert re.findall("execution kill a (.*)", dkron("job", "delete", "a").err) == ["2-1-n1", "0-1-n1"]
     assert dkron("job", "kill", "a").out == "Killing 2-1-n1.\nKilling 0-1-n1.\n"
+    server.on("GET", "/v1/busy", 2 * running)
+    assert dkron("job", "delete", "a").err.splitlines()[1:] == ["  dkron job kill a"]
     unknown = dkron("job", "kill", "c")
     assert (unknown.code, "there is no job" in unknown.err) == (3, True)
 
