@@ -94,6 +94,7 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
     issues: list[str] = health.get("issues", [])
     alarms, warnings = _fetch_alarms_and_warnings(context, health)
     silences, flapping = _fetch_silences_and_flapping(context)
+    drained = _fetch_drained_nodes(context)
     if not healthy:
         verdict = Detail("Health", f"unhealthy: {'; '.join(issues)}", "red")
     elif alarms or warnings:
@@ -111,6 +112,7 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
             "alarms": alarms,
             "silences": silences,
             "flapping": flapping,
+            "drained": drained,
         },
         Detail("Server", context.url),
         verdict,
@@ -118,6 +120,7 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
         Detail("Warnings", "\n".join(warnings), "yellow"),
         Detail("Leader", leader or "none", "" if leader else "red"),
         Detail("Scheduling", _describe_pause(pause) if pause["paused"] else "on", "yellow" if pause["paused"] else ""),
+        Detail("Drained", ", ".join(drained), "yellow"),
         Detail("Flapping", ", ".join(flapping), "yellow"),
         *describe_silences(silences, context.now),
     )
@@ -190,6 +193,14 @@ def _fetch_silences_and_flapping(context: CommandContext) -> tuple[list[Silence]
     except NotFound:
         return [], []
     return silences, [job["name"] for job in context.client.jobs({"flapping": "true"}) if job.get("flapping")]
+
+
+def _fetch_drained_nodes(context: CommandContext) -> list[str]:
+    """Return the drained nodes. A forgotten drain keeps jobs from running although the cluster is healthy."""
+    try:
+        return [member["Name"] for member in context.client.members() if member.get("drained")]
+    except Refused:  # The rest of the status then says what is wrong with the server.
+        return []
 
 
 def list_members(context: CommandContext, _arguments: Namespace) -> None:

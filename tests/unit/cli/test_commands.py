@@ -645,6 +645,14 @@ def test_status_shows_the_alarms(dkron: Dkron, server: FakeServer) -> None:
     assert (result.code, "The disk of n1 is nearly full." in result.out) == (0, True)
 
 
+def test_status_names_the_drained_nodes(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/pause", {"paused": False})
+    server.on("GET", "/health", {"status": "healthy", "leader_name": "n1"})
+    server.on("GET", "/v1/members", [{"Name": "n1", "drained": {"by": "ops"}}, {"Name": "n2"}])
+    result = dkron("status", "--format=pretty")
+    assert (result.code, result.out.splitlines()[-1].split()) == (0, ["Drained", "n1"])
+
+
 def test_status_can_wait_for_a_server_that_starts(
     dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:

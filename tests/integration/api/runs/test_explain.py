@@ -104,6 +104,8 @@ async def test_a_future_fire_without_its_node(node: ApiNode, api: TestClient) ->
     node.cluster.others = [Member("db1", "10.0.0.9", 8946, {"node": "db1"}, MemberStatus.FAILED)]
     assert await told(catchup={"window": "10m"}) == Mentions("db1 is away … 10m")
     assert await told(catchup={"policy": "none"}) == "db1 is away. Start it again."
+    assert (await api.post("/v1/nodes/db1/drain")).status == 200
+    assert await told() == Mentions("db1 (drained) is away … dkron node undrain db1")
 
 
 @pytest.mark.parametrize(
