@@ -7,6 +7,7 @@ are keyed by (job, group), where the group is the run's id within the job."""
 from __future__ import annotations
 
 import functools
+import heapq
 import random
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -16,7 +17,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, ImportedRuns, TriggerRecord
-from dkronpy.core.model.runs.execution import DEFAULT_EPHEMERAL_RETENTION_NS, Execution
+from dkronpy.core.model.runs.execution import DEFAULT_EPHEMERAL_RETENTION_NS, Execution, ExecutionState
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS
 from dkronpy.core.planner.counters import DigestPosition
@@ -335,6 +336,10 @@ class SchedulerState(JobDefinitions):
             purges.pop(name, None)
         is_kept = state.kept and not state.trial and name not in self.jobs
         (self.kept_results if is_kept else self.purging)[name] = state.purge
+        # Until its retry is given up, a run holds its slot in a concurrency group and blocks a new job of this name.
+        for execution in self.runs.executions_in_flight(name):
+            if execution.state is ExecutionState.QUEUED and self.job_of(execution) is None:
+                heapq.heappush(self.runs.retries, (self.now, execution.key))
 
     def resume_purge(self, name: str) -> None:
         """Check the job's purge again if it was postponed."""

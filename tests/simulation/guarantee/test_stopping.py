@@ -117,6 +117,25 @@ def test_disabling_skips_queued_fires_but_not_what_a_user_has_started(paused: bo
     assert sum(execution.reason == Reason.DISABLED for execution in world.history.values()) == 89
 
 
+@pytest.mark.parametrize("changes_leader", [False, True])
+@pytest.mark.parametrize("is_recreated", [False, True])
+def test_the_waiting_retry_of_a_deleted_job_holds_up_nothing(is_recreated: bool, changes_leader: bool) -> None:
+    world = long_job(retries=1, retry=RetryPolicy(initial=HOUR), concurrency_groups=("db",))
+    fail(world, key := start(world))
+    world.advance(SECOND)
+    world.delete("job")
+    name = "job" if is_recreated else "other"
+    world.put(Job(name, 0, schedule="@manually", concurrency=Concurrency.FORBID, concurrency_groups=("db",)))
+    if changes_leader:
+        world.step()
+        world.take_lead()
+    world.advance(SECOND)
+    group = world.trigger(name)
+    world.advance(SECOND)
+    assert key[:2] not in world.store.runs
+    assert (name, group, 1, "n1") in world.starts(name)
+
+
 def test_a_standby_keeps_its_queue_until_the_job_is_really_disabled() -> None:
     world = long_job(schedule="@every 1s", concurrency=Concurrency.QUEUE)
     world.advance(3 * SECOND)
