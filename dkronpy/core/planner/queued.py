@@ -47,6 +47,9 @@ def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         queue.release_throttled(node, MAX_RELEASED_JOBS)
     if queue.changed:
         _skip_runs_of_disabled_jobs(scheduler, step, now)
+        # This can't wait for the end of a pause, because a new job of the same name may be triggered before that.
+        for name in [*filter(scheduler.purge_until, queue.to_check)]:
+            _drop_obsolete(scheduler, step, name, now)
     _end_expired(scheduler, step, now)
     if not queue.by_job or not queue.changed or scheduler.is_paused:
         return

@@ -136,6 +136,21 @@ def test_the_waiting_retry_of_a_deleted_job_holds_up_nothing(is_recreated: bool,
     assert (name, group, 1, "n1") in world.starts(name)
 
 
+def test_a_job_that_is_recreated_during_a_pause_does_not_wait_for_the_old_queue() -> None:
+    world = long_job(concurrency_groups=("db",))
+    start(world)
+    queued = world.trigger("job")
+    world.advance(SECOND)
+    world.pause(True)
+    world.delete("job")
+    world.put(Job("job", 0, schedule="@manually", tags={"node": "n1"}))
+    world.advance(SECOND)
+    group = world.trigger("job")
+    world.advance(SECOND)
+    assert ("job", group, 1, "n1") in world.starts()
+    assert world.history["job", queued, 0, ""].reason == Reason.DELETED
+
+
 def test_a_standby_keeps_its_queue_until_the_job_is_really_disabled() -> None:
     world = long_job(schedule="@every 1s", concurrency=Concurrency.QUEUE)
     world.advance(3 * SECOND)
