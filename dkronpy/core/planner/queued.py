@@ -36,6 +36,7 @@ NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 MAX_RELEASED_JOBS = 128
 """How many of the jobs that wait for room on a node are tried in one step."""
 _BUSY_NODES = Blocker(Reason.NO_TARGET, Obstacle(behind=Bottleneck.NODES))
+_ALREADY_SUCCEEDED = Blocker(Reason.CANCELLED, "the job is ephemeral, and has already succeeded")
 
 
 def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
@@ -145,6 +146,9 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         return False
     if placeholder.key in scheduler.kills:  # This step had no room to cancel it.
         return False
+    if placeholder.trigger is Trigger.SCHEDULE and scheduler.is_finished_ephemeral(job.name):
+        skip_queued_run(scheduler, step, placeholder, _ALREADY_SUCCEEDED, now)
+        return True
     if find_blocker(scheduler, job, new=False) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):
             _kill_in_flight(scheduler, job.name, force=FORCE_KILL_BY_POLICY[job.concurrency])

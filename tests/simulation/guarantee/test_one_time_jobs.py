@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.cluster.leader.retry import retry
-from dkronpy.core.model.job import Catchup, Job, RetryPolicy
+from dkronpy.core.model.job import Catchup, Concurrency, Job, RetryPolicy
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, MILLISECOND, SECOND
@@ -192,6 +192,22 @@ def test_a_job_does_not_fire_between_its_success_and_its_deletion(changes_leader
         world.take_lead()
     world.advance(SECOND)
     assert world.starts == 1
+
+
+@pytest.mark.parametrize("changes_leader", [False, True])
+def test_fires_that_were_queued_behind_the_success_do_not_run(changes_leader: bool) -> None:
+    world = OneTimeWorld(replace(ONCE, schedule="* * * * * *", concurrency=Concurrency.QUEUE))
+    world.duration = HOUR
+    world.advance(90 * SECOND)  # more fires than one step can skip
+    running = world.nodes["n1"].running
+    running.update(dict.fromkeys(running, world.now))
+    world._nodes_work()
+    world.step()
+    if changes_leader:
+        world.take_lead()
+    world.advance(5 * SECOND)
+    assert (world.starts, set(world.to_delete)) == (1, {"once"})
+    assert not world.store.runs
 
 
 def test_a_job_that_stops_being_ephemeral_forgets_that_it_was_finished() -> None:
