@@ -109,6 +109,8 @@ def _start_or_queue(scheduler: SchedulerState, step: Step, job: Job, template: E
         else:
             _record_without_running(scheduler, step, give_up_waiting(template, job, missing, now))
     elif blocker is not None:
+        if blocker.reason is Reason.NO_TARGET:  # The node is back. Passing this on would lift `queue_limit` for good.
+            blocker = find_blocker(scheduler, job, new=False) or blocker
         add_run(scheduler, step, [blocker.apply_to(template, ExecutionState.QUEUED)])
     elif missing is not None:
         _skip(scheduler, step, template, missing)

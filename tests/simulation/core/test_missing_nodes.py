@@ -316,6 +316,21 @@ def test_a_fire_whose_node_is_back_keeps_its_place() -> None:
 
 
 @pytest.mark.parametrize(
+    ("how", "reason"),
+    [({"concurrency": Concurrency.QUEUE}, Reason.OVERLAP), ({"concurrency_groups": ("db",)}, Reason.GROUP_FULL)],
+)
+def test_the_queue_limit_applies_again_after_the_node_is_back(how: dict[str, object], reason: Reason) -> None:
+    world = start(schedule="@every 10s", queue_limit=3, **how)
+    world.rng.randrange = lambda *_: 15 * SECOND  # type: ignore[method-assign]
+    world.leave("n1")
+    world.advance(30 * SECOND)
+    world.come("n1")
+    world.advance(10 * MINUTE, tick=SECOND)
+    assert {e.reason for e in waiting(world)} == {reason}
+    assert len(waiting(world)) <= 3
+
+
+@pytest.mark.parametrize(
     "how",
     [{}, {"concurrency": Concurrency.QUEUE}, {"concurrency_groups": ("db",)}, {"wait_for_target": MINUTE}],
     ids=["allow", "queue", "group", "wait_for_target"],
