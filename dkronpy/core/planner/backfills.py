@@ -17,7 +17,7 @@ from dkronpy.core.model.records import MAX_BACKFILL_FIRES, Backfill, BackfillPol
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, Trigger, TriggerOrigin
 from dkronpy.core.planner.chains import find_steps
 from dkronpy.core.planner.dependents import runs_under_way
-from dkronpy.core.planner.missing_nodes import find_nodes
+from dkronpy.core.planner.missing_nodes import find_nodes, next_queued_run
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision, find_blocker
@@ -154,8 +154,8 @@ def _is_in_ranges(fire: TimeNs, ranges: Iterable[tuple[TimeNs, TimeNs]]) -> bool
 # ---- Runs backfills: starts the next fire of each whenever the job can run, up to the requested number at a time.
 #
 # A backfill never enters the queue and never ends other runs. It waits until the job, its concurrency groups and a node
-# are free and no run is queued. Its progress is committed together with each run, so no other leader starts the same
-# fire again.
+# are free and the job has no queued run. Its progress is committed together with each run, so no other leader starts
+# the same fire again.
 
 
 def backfill_progress(backfill: Backfill, state: JobState) -> BackfillProgress:
@@ -218,7 +218,9 @@ def _waits_for_dependents(scheduler: SchedulerState, name: str, backfill: Backfi
 
 
 def _can_start(scheduler: SchedulerState, step: Step, job: Job) -> bool:
-    if not step.has_room(3) or scheduler.is_paused or find_blocker(scheduler, job, new=True) is not None:
+    # The queue has just had its turn, so the runs of other jobs that remain in it can't use a slot that is still free.
+    is_blocked = next_queued_run(scheduler, job) or find_blocker(scheduler, job, new=False)
+    if not step.has_room(3) or scheduler.is_paused or is_blocked:
         return False
     _, missing = find_nodes(scheduler, job)
     return missing is None or missing.reason is not Reason.NO_TARGET

@@ -92,7 +92,7 @@ def _start_or_queue(scheduler: SchedulerState, step: Step, job: Job, template: E
     trigger = template.trigger
     nodes, missing = find_nodes(scheduler, job, template)
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
-    blocker = find_blocker(scheduler, job, new=True)
+    blocker = find_blocker(scheduler, job, new=trigger is not Trigger.BACKFILL)
     refusal = None
     if template.is_for_past:  # No later run makes up for this one, so it waits whatever the job's policy is.
         if trigger is Trigger.PARENT and scheduler.is_paused:

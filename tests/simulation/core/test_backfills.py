@@ -10,10 +10,10 @@ import pytest
 from dkronpy.core.model.job import Concurrency, Job, ScheduleEntry
 from dkronpy.core.model.records import Backfill, BackfillPolicy
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import HOUR, SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_dependents import OneFault
-from tests.simulation.core.test_run_queue import Watched, in_flight
+from tests.simulation.core.test_run_queue import Watched, in_flight, waiting
 from tests.simulation.core.test_scheduling import check, quiet, run
 from tests.simulation.world import World
 
@@ -166,6 +166,32 @@ def test_a_backfill_waits_for_a_pause_and_a_node() -> None:
     world.drained.clear()
     world.advance(5 * SECOND)
     assert [e.state for e in done(world, "a")] == [ExecutionState.SUCCESS]
+
+
+@pytest.mark.parametrize("lacks_node", [False, True])
+def test_a_backfill_takes_a_slot_that_no_queued_run_can_use(lacks_node: bool) -> None:
+    world = quick(concurrency_groups=("db",))
+    world.limit("db", 2)
+    other = Job("b", 0, schedule="@manually", concurrency=Concurrency.QUEUE, concurrency_groups=("db",))
+    world.put(msgspec.structs.replace(other, tags={"node": "n9" if lacks_node else "n1"}, wait_for_target=HOUR))
+    for _ in range(50):
+        world.trigger("b")
+    world.advance(SECOND)
+    world.backfill("a", wanted(world, 2))
+    world.advance(15 * SECOND)
+    assert waiting(world)["b"]
+    assert [(e.state, e.waited_for) for e in done(world, "a")] == [(ExecutionState.SUCCESS, "")] * 2
+
+
+def test_a_backfill_leaves_a_slot_to_the_queued_runs_that_can_use_it() -> None:
+    world = quick(concurrency_groups=("db",), priority=10)
+    world.put(Job("b", 0, schedule="@manually", concurrency_groups=("db",)))
+    for _ in range(3):
+        world.trigger("b")
+    world.advance(SECOND // 4)
+    world.backfill("a", wanted(world, 2))
+    world.advance(30 * SECOND)
+    assert [key[0] for key in world.nodes["n1"].starts] == [*"bbbaa"]
 
 
 def test_a_disabled_job_and_the_environment_of_its_schedules() -> None:
