@@ -22,7 +22,7 @@ from dkronpy.core.planner.due.fires import start_due_fires
 from dkronpy.core.planner.external_runs import apply_reports, check_external_runs
 from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired
 from dkronpy.core.planner.queued import is_stopped_by_disabling, skip_queued_run, start_queued
-from dkronpy.core.planner.reassign import reassign
+from dkronpy.core.planner.reassign import reassign, reassign_retry
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import dispatch_execution
 from dkronpy.core.planner.state.load import HEARTBEAT_INTERVAL_NS, STALL_NS
@@ -238,7 +238,8 @@ def _start_retries(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             spool = scheduler.spools.get(execution.node, "")
             sent = replace(execution, state=ExecutionState.DISPATCHED, epoch=scheduler.epoch, spool=spool)
             results.replace_execution(scheduler, step, sent)
-            dispatch_execution(scheduler, step, job, sent)
+            if not reassign_retry(scheduler, step, job, sent):
+                dispatch_execution(scheduler, step, job, sent)
 
 
 def _resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:

@@ -1,4 +1,4 @@
-"""Reassigns an execution to another node after its own node has declined to start it."""
+"""Reassigns an execution to another node after its own node has declined it or become unavailable."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job, RetryTarget
 from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.model.runs.execution import Declined, Execution
-from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 
@@ -26,9 +25,29 @@ def reassign(scheduler: SchedulerState, step: Step, execution: Execution, reason
     run = scheduler.runs[execution.job, execution.group]
     if job is None or execution.key in scheduler.kills or not _may_change_node(job, execution):
         return False
+    return _move(scheduler, step, execution, reason, _other_nodes(scheduler, job, run.nodes))
+
+
+def reassign_retry(scheduler: SchedulerState, step: Step, job: Job, retry: Execution) -> bool:
+    """Move a retry that is about to be sent, if it may run anywhere and its node has become unavailable during the
+    delay. Return whether it was moved."""
+    if job.retry.on is not RetryTarget.ANY:
+        return False
+    taken = {node for *_, attempt, node in scheduler.runs[retry.job, retry.group].used_keys if attempt == retry.attempt}
+    try:
+        if retry.node in scheduler.candidates.for_job(job).in_session:
+            return False
+    except ValueError:  # The tags are invalid: see `find_nodes`.
+        return False
+    reason = "it was drained, was away or no longer matched the job when the retry was due"
+    return _move(scheduler, step, retry, reason, _other_nodes(scheduler, job, taken))
+
+
+def _move(scheduler: SchedulerState, step: Step, execution: Execution, reason: str, nodes: list[str]) -> bool:
+    run = scheduler.runs[execution.job, execution.group]
     declined = Declined(execution.node, reason[:MAX_REASON_CHARS])
     all_declined = [declined, *(each for other in run.executions.values() for each in other.declined)]
-    if len(msgspec.json.encode(all_declined)) > MAX_DECLINED_BYTES or not (nodes := _other_nodes(scheduler, job, run)):
+    if len(msgspec.json.encode(all_declined)) > MAX_DECLINED_BYTES or not nodes:
         return False
     successor = replace(
         execution,
@@ -56,9 +75,9 @@ def _may_change_node(job: Job, execution: Execution) -> bool:
         return False
 
 
-def _other_nodes(scheduler: SchedulerState, job: Job, run: Run) -> list[str]:
-    """Return the preferred connected nodes that match the job and have not had this run from any scheduler."""
-    used_nodes = run.nodes.union(() if job.handover is None else job.handover.elsewhere)
+def _other_nodes(scheduler: SchedulerState, job: Job, used_nodes: set[str]) -> list[str]:
+    """Return the preferred connected nodes that match the job and are not used, by this run or another scheduler."""
+    used_nodes = used_nodes.union(() if job.handover is None else job.handover.elsewhere)
     nodes = [node for node in scheduler.candidates.for_job(job).in_session if node not in used_nodes]
     deprioritized = scheduler.deprioritized_nodes(job.name)
     return [node for node in nodes if node not in deprioritized] or nodes

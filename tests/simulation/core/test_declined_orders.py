@@ -159,6 +159,51 @@ def test_a_declined_retry_changes_its_node_only_if_the_job_allows_that(on: Retry
         assert (second.node, second.error) == (first.node, FULL_DISK)
 
 
+@pytest.mark.parametrize("on", list(RetryTarget))
+@pytest.mark.parametrize("event", ["drain", "absence", "new tags"])
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_a_retry_that_may_move_leaves_a_node_that_became_unfit(nodes: int, event: str, on: RetryTarget) -> None:
+    world = with_job(nodes, retries=1, retry=RetryPolicy(initial=10 * SECOND, on=on))
+    world.fail_rate = 1
+    first, planned = waiting_retry(world)
+    world.fail_rate = 0
+    if event == "drain":
+        world.drained.add(planned.node)
+    elif event == "absence":
+        world.leave(planned.node)
+    else:
+        other = min(world.nodes.keys() - {planned.node})
+        world.put(msgspec.structs.replace(world.store.jobs["job"], tags={"node": other}))
+    world.advance(15 * SECOND)
+    retried_on = [node for _, _, attempt, node in world.starts() if attempt == 2]
+    if on is RetryTarget.SAME:
+        assert retried_on == ([] if event == "absence" else [first.node])
+    else:
+        assert len(retried_on) == 1
+        assert retried_on != [planned.node]
+        assert world.store.states["job"].status is JobStatus.SUCCESS
+        assert not world.store.runs
+
+
+def test_a_kill_follows_a_retry_that_has_moved() -> None:
+    world = with_job(retries=1, retry=RetryPolicy(initial=10 * SECOND, on=RetryTarget.ANY))
+    world.fail_rate = 1
+    first, planned = waiting_retry(world)
+    world.drained.add(planned.node)
+    world.duration = 1_000_000 * SECOND
+    world.advance(15 * SECOND)
+    world.kill(planned.key, by="anna")
+    world.advance(5 * SECOND)
+    assert world.history["job", first.group, 2, first.node].state is ExecutionState.KILLED
+
+
+def waiting_retry(world: Declining) -> tuple[Execution, ...]:
+    """Run a job that fails, and return its first attempt and the retry."""
+    group = world.trigger("job")
+    world.advance(2 * SECOND)
+    return world.store.runs["job", group].executions
+
+
 def test_a_node_that_fails_all_starts_is_passed_over_and_tried_again() -> None:
     world = with_job(schedule=EACH_SECOND)
     world.full = {"n1"}
