@@ -398,7 +398,7 @@ def plan_retry(
     used_keys: Container[ExecutionKey] = (),
 ) -> Execution | None:
     """Return the next attempt after a failed one, or None if the job allows none. If the job may retry on any node, a
-    reachable node is preferred, and a node is left out if its key for that attempt is among the `used_keys`.
+    reachable node is preferred. A node is left out if its key for that attempt is among the `used_keys`.
 
     Killed executions are not retried, because they were ended on request. Lost executions are retried only if the job
     has `on: any`. After a node has `refused` a run, only another node may try it."""
@@ -414,6 +414,8 @@ def plan_retry(
         choice = [name for name in others if name in reachable] or others
         node = choice[failed.group % len(choice)]
     elif refused or failed.state in (ExecutionState.LOST, ExecutionState.MISSED):
+        return None
+    if (failed.job, failed.group, failed.attempt + 1, node) in used_keys:  # The job had `on: any` until recently.
         return None
     # The limits on the base and the exponent keep the power within the range of a float.
     delay = min(job.retry.initial * min(job.retry.factor, 100.0) ** min(failed.attempt - 1, 60), job.retry.maximum)

@@ -197,6 +197,20 @@ def test_a_kill_follows_a_retry_that_has_moved() -> None:
     assert world.history["job", first.group, 2, first.node].state is ExecutionState.KILLED
 
 
+def test_a_retry_that_must_stay_after_an_edit_does_not_replace_one_that_came_to_its_node() -> None:
+    world = with_job(tags={}, retries=1, retry=RetryPolicy(initial=SECOND, on=RetryTarget.ANY))
+    world.full, world.duration = {"n1"}, 1_000_000 * SECOND
+    group = world.trigger("job")
+    world.advance(3 * SECOND)
+    world.put(msgspec.structs.replace(world.store.jobs["job"], retry=RetryPolicy(initial=SECOND)))
+    for attempt, fail_rate in ((2, 0), (1, 1)):
+        world.fail_rate = fail_rate
+        world.nodes["n2"].running["job", group, attempt, "n2"] = world.now
+        world.advance(3 * SECOND)
+    assert not world.store.runs
+    assert world.history["job", group, 2, "n2"].retry_of == "n1"
+
+
 def waiting_retry(world: Declining) -> tuple[Execution, ...]:
     """Run a job that fails, and return its first attempt and the retry."""
     group = world.trigger("job")
