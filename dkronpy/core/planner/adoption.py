@@ -15,7 +15,6 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import AdoptionProgress, JobState
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.counters import restore_counters
-from dkronpy.core.planner.follow_ups import keep_earlier_work
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
 from dkronpy.core.planner.state.load import Bottleneck
@@ -24,6 +23,7 @@ from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS, BacklogSpan, 
 from dkronpy.core.planner.timing.definitions import JobBacklog, find_renewal
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
+from dkronpy.core.planner.timing.follow_ups import keep_earlier_work
 from dkronpy.core.values.units import SECOND, TimeNs
 
 TRIAL_RETENTION_NS = 600 * SECOND
@@ -176,7 +176,7 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     definitions = [backlog.adopted, *(edit.job for edit in edits)]
     state = _apply_shadow_changes(state, definitions)
     if not deletions and (backlog.adopted is not None or len(edits) > 1):  # New and deleted jobs have none.
-        state = keep_earlier_work(scheduler, name, state, definitions)
+        state = keep_earlier_work(state, scheduler.runs.of_job(name), definitions)
     decided = max((sweep.to for sweep in scheduler.cursor.sweeps), default=0)
     spent = state.spent and newest is not None and newest.ephemeral and not find_renewal(backlog.adopted, edits)
     state = replace(state, adopted=since, adopting=None, decided=decided, settled=settled, spent=spent)

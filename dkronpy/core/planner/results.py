@@ -21,7 +21,6 @@ from dkronpy.core.options.checks import CheckStatus, check_status, is_check
 from dkronpy.core.planner.ancestry.parent_runs import describe_missing_data
 from dkronpy.core.planner.counters import count_execution
 from dkronpy.core.planner.dependents import remember_dependents, remove_from_store
-from dkronpy.core.planner.follow_ups import keep_earlier_work
 from dkronpy.core.planner.hooks import RunEnding
 from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
 from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
@@ -31,6 +30,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.fires import has_one_fire_left, next_fire
+from dkronpy.core.planner.timing.follow_ups import keep_earlier_work
 from dkronpy.core.values.units import TimeNs
 
 MAX_ERROR_CHARS = 500
@@ -206,7 +206,7 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
         state = replace(state, spent=True)
         scheduler.timeline.remove(job.name)
     if state.earlier_work:
-        state = keep_earlier_work(scheduler, job.name, state, ())
+        state = keep_earlier_work(state, scheduler.runs.of_job(job.name))
     step.set_state(scheduler.states, job.name, state)
     remember_dependents(scheduler, run, success=success)
 

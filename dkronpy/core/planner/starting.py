@@ -25,7 +25,6 @@ from dkronpy.core.model.runs.execution import (
 from dkronpy.core.model.runs.trial import is_trial_of
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.external_runs import decide_external_fire, is_reported
-from dkronpy.core.planner.follow_ups import find_work
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.placement.chain_variables import build_chain_env, build_parents_file, without_private_data
 from dkronpy.core.planner.placement.targeting import build_automatic_env
@@ -34,6 +33,7 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Decision, PendingDispatch, Step
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
+from dkronpy.core.planner.timing.follow_ups import find_work
 from dkronpy.core.values.units import TimeNs
 
 MAX_QUEUED_TRIGGERS: Final = 100

@@ -5,7 +5,7 @@ earlier work and do the later work twice. So the job's state keeps the earlier w
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
 from msgspec.structs import replace
@@ -14,19 +14,18 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import EarlierWork, JobState
 from dkronpy.core.model.runs.execution import Execution, Trigger
 from dkronpy.core.planner.ancestry.parent_runs import MAX_PARENT_RUNS_BYTES
-from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.timing.fires import is_follow_up, next_fire
+from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.timing.fires import is_follow_up, next_fire, readable_schedule
 from dkronpy.core.values.differences import json_size
 
 
-def keep_earlier_work(scheduler: SchedulerState, name: str, state: JobState, history: Sequence[Job | None]) -> JobState:
-    """Return the state with the work of the job's unfinished runs for which one of these definitions, ordered oldest
-    first, is a follow-up. The work may take the room in the state that dependent jobs have for their parents' runs."""
-    runs = [run.first for run in scheduler.runs.of_job(name) if not run.is_complete]
-    fires = {run.fire for run in runs if run.trigger is Trigger.SCHEDULE}
+def keep_earlier_work(state: JobState, runs: Iterable[Run], definitions: Sequence[Job | None] = ()) -> JobState:
+    """Return the job's state with the work of those of its unfinished runs that have a follow-up. The `definitions` are
+    the adopted one and its edits. The work may take as much room as a dependent job has for its parents' runs."""
+    fires = {run.first.fire for run in runs if run.first.trigger is Trigger.SCHEDULE and not run.is_complete}
     kept = [work for work in state.earlier_work if work.fire in fires]
-    for old, new in pairwise(history) if fires else ():
-        if old is None or new is None or not is_follow_up(old, new) or (schedule := scheduler.schedule(old)) is None:
+    for old, new in pairwise(definitions) if fires else ():
+        if old is None or new is None or not is_follow_up(old, new) or (schedule := readable_schedule(old)) is None:
             continue
         for fire in fires.difference(each.fire for each in kept):
             work = EarlierWork(fire, old.executor, old.executor_config)
