@@ -30,6 +30,7 @@ _ADVICE: Final = {
     "node show|node describe|node inspect|cluster members": "`dkron node list` shows the nodes with their tags",
     "crontab|cron": "`dkron import crontab` turns a crontab into jobs",
     "-e|job edit": "`dkron job edit JOB` opens the job in an editor, or changes any field with --set FIELD=VALUE",
+    "job run --at|job run --in": "`dkron job trigger JOB --at TIME` runs a job later",
     "job create --url": "a job calls a URL with --executor http --option method=GET --option url=URL",
     "config view|config show|config get|config set": "for the cluster's settings, see dkron settings --help",
     "ui|dashboard": "every server has the dashboard, at the address that `dkron status` shows",

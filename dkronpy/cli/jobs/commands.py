@@ -23,7 +23,7 @@ from dkronpy.cli.jobs.details import (
     note_set,
 )
 from dkronpy.cli.jobs.schedules import build_fire_listing
-from dkronpy.client import ClientError, Conflict, NotFound
+from dkronpy.client import ClientError, Conflict, NotFound, Refused
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution, Explanation, Job, NearbyFire
@@ -175,9 +175,10 @@ def _pointing_to_kept_runs(context: CommandContext, name: str) -> Generator[None
     try:
         yield
     except NotFound as error:
-        with suppress(NotFound):
-            if any(context.client.executions(name, limit=1)):
-                error.add_note(f"An ephemeral job deletes itself after a success: dkron execution list --job {name}")
+        with suppress(Refused):  # The hint must not replace the error.
+            if name and any(context.client.executions(query={"job": name}, limit=1)):
+                error.add_note("It was deleted, or it was ephemeral and has succeeded.")
+                error.add_note(f"Its runs are still kept: dkron execution list --job {name}")
         raise
 
 

@@ -139,6 +139,9 @@ def test_the_result_of_an_ephemeral_job_outlives_it(agent: Agent, dkron: Dkron) 
         assert dkron(*command, "once") == "done\n"
     assert dkron.json("execution", "list", "--job", "once") == [run]
     assert [row["runs"] for row in dkron.json("execution", "stats", "once")] == [1]
+    for command in ("show", "explain"):
+        assert "dkron execution list --job once" in dkron("job", command, "once", code=3)
+        assert "ephemeral" not in dkron("job", command, "never", code=3)
 
 
 def test_the_history_of_a_job_that_somebody_has_deleted_is_gone(agent: Agent, dkron: Dkron) -> None:

@@ -43,6 +43,7 @@ def test_former_names_are_hidden(dkron: Dkron, line: str) -> None:
         ("job stop a", "job disable…job kill"),
         ("job update a --priority 1", "--set FIELD=VALUE"),
         ("job create a --url http://shop/bill", "--executor http…--option url="),
+        ("job run a --at 10:00", "dkron job trigger JOB --at"),
         ("execution list backup", "mean --job backup?"),
         ("job list -o json", "mean --format?"),
         ("job undelete a", "see dkron job --help"),
@@ -128,12 +129,3 @@ def test_a_file_that_is_not_read_gets_a_warning(
         assert mentions(said, "warning…@"), pair
         assert "hunter2" not in said
     assert "warning" not in dkron(*line.split(), "CHANNEL=@ops").err
-
-
-@pytest.mark.parametrize("command", ["show", "explain"])
-def test_a_finished_ephemeral_job_does_not_seem_lost(dkron: Dkron, server: FakeServer, command: str) -> None:
-    assert "ephemeral" not in dkron("job", command, "once").err
-    server.on("GET", "/v1/jobs/once/executions", [{"id": "1-1-n1"}])
-    result = dkron("job", command, "once")
-    assert result.code == 3
-    assert mentions(result.err, "ephemeral…dkron execution list --job once")
