@@ -151,7 +151,7 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         return True
     if find_blocker(scheduler, job, new=False) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):
-            _kill_in_flight(scheduler, job.name, force=FORCE_KILL_BY_POLICY[job.concurrency])
+            _kill_in_flight(scheduler, job)
         return False
     nodes, missing = find_nodes(scheduler, job, placeholder)
     if missing is None:
@@ -196,12 +196,16 @@ def _find_busy_node(scheduler: SchedulerState, job: Job, nodes: Sequence[str]) -
     return None if node is None or job.concurrency_groups or scheduler.is_urgent(job) else node
 
 
-def _kill_in_flight(scheduler: SchedulerState, job: str, *, force: bool) -> None:
-    for execution in scheduler.runs.executions_in_flight(job):
+def _kill_in_flight(scheduler: SchedulerState, job: Job) -> None:
+    """Make way for a newer run. While that has no node, as during a drain, executions on connected nodes go on."""
+    _, missing = find_nodes(scheduler, job)
+    for execution in scheduler.runs.executions_in_flight(job.name):
+        if missing is not None and execution.node in scheduler.spools:
+            continue
         # Another backfill can make up for a backfill's own run, but not for a later step or a rerun.
         if not execution.state.is_final and (execution.trigger is Trigger.BACKFILL or not execution.is_for_past):
             scheduler.request_kill(execution.key, "")
-            if force:
+            if FORCE_KILL_BY_POLICY[job.concurrency]:
                 scheduler.forced_kills.add(execution.key)
 
 

@@ -151,6 +151,20 @@ def test_a_job_that_is_recreated_during_a_pause_does_not_wait_for_the_old_queue(
     assert world.history["job", queued, 0, ""].reason == Reason.DELETED
 
 
+@pytest.mark.parametrize("policy", [Concurrency.REPLACE, Concurrency.CANCEL_OTHER])
+def test_a_run_on_a_drained_node_is_only_replaced_once_the_new_run_has_a_node(policy: Concurrency) -> None:
+    world = long_job(tags={"node": "n1"}, concurrency=policy)
+    old = start(world)
+    world.drained.add("n1")
+    world.advance(SECOND)
+    new = world.trigger("job")
+    world.advance(90 * SECOND)
+    assert [*world.nodes["n1"].running] == [old]
+    world.drained.clear()
+    assert endings(world) == [(ExecutionState.KILLED, "")]
+    assert [*world.nodes["n1"].running] == [("job", new, 1, "n1")]
+
+
 def test_a_standby_keeps_its_queue_until_the_job_is_really_disabled() -> None:
     world = long_job(schedule="@every 1s", concurrency=Concurrency.QUEUE)
     world.advance(3 * SECOND)
