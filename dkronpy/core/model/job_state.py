@@ -54,7 +54,7 @@ class EarlyFires(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class EarlierWork(msgspec.Struct, frozen=True, gc=False):
-    """What a job had to do at a one-time fire, before it was edited for a follow-up."""
+    """What a job had to do at a one-time fire or trigger, before it was edited for a follow-up."""
 
     fire: TimeNs
     executor: str
@@ -146,6 +146,9 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The newest results from a standby cluster that were merged into this state."""
     earlier_work: tuple[EarlierWork, ...] = ()
     """What the unfinished runs from before a follow-up have to do."""
+
+    def has_earlier_work(self, fire: TimeNs) -> bool:
+        return any(work.fire == fire for work in self.earlier_work)
 
     @property
     def ended_count(self) -> int:

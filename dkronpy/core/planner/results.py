@@ -214,8 +214,11 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
 def _is_fire_of_predecessor(scheduler: SchedulerState, job: Job, run: Execution) -> bool:
     """Return whether the run is for an earlier definition: the job has since got a time for a follow-up, or the leader
     followed that definition until it saw the edit. That may be a deleted job with the same name."""
+    state = scheduler.state(job.name)
+    if state.has_earlier_work(run.fire):
+        return True
     has_follow_up = run.fire <= job.since and has_one_fire_left(job)
-    is_doubtful = has_follow_up or run.fire < job.created or run.fire in scheduler.state(job.name).settled
+    is_doubtful = has_follow_up or run.fire < job.created or run.fire in state.settled
     if run.trigger is not Trigger.SCHEDULE or not is_doubtful:
         return False
     schedule = scheduler.schedule(job)

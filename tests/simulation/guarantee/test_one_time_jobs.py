@@ -134,6 +134,34 @@ def test_a_queued_run_keeps_its_work_after_a_follow_up() -> None:
     assert world.sent == [(1, "first"), (1, "second")]
 
 
+@pytest.mark.parametrize("changes_leader", [False, True])
+def test_a_follow_up_that_is_saved_during_a_manual_run_fires(changes_leader: bool) -> None:
+    world = OneTimeWorld(doing("first", replace(ONCE, schedule="@manually")))
+    world.fail_rate = 1
+    world.trigger("once")
+    world.advance(3 * SECOND)
+    world.put(doing("second", replace(ONCE, schedule="@at 2027-01-15T08:00:40Z")))
+    if changes_leader:
+        world.take_lead()
+    world.fail_rate = 0
+    world.advance(30 * SECOND)
+    assert not world.to_delete
+    world.advance(10 * SECOND)
+    assert (world.sent, world.to_delete) == ([(1, "first"), (2, "first"), (1, "second")], ["once"])
+
+
+def test_an_earlier_success_does_not_cancel_a_waiting_follow_up_that_was_edited() -> None:
+    world = OneTimeWorld(doing("first", ONCE))
+    world.fail_rate = 1
+    world.advance(3 * SECOND)
+    world.put(doing("second", replace(AGAIN, concurrency=Concurrency.QUEUE)))
+    world.advance(10 * SECOND)
+    world.put(doing("mended", replace(AGAIN, concurrency=Concurrency.QUEUE)))
+    world.fail_rate = 0
+    world.advance(20 * SECOND)
+    assert (world.sent, world.to_delete) == ([(1, "first"), (2, "first"), (1, "mended")], ["once"])
+
+
 def test_the_retry_of_a_recurring_job_runs_its_newest_definition() -> None:
     world = OneTimeWorld(doing("first", replace(ONCE, schedule="1 * * * * *")))
     world.fail_rate = 1

@@ -22,21 +22,22 @@ from dkronpy.core.values.differences import json_size
 def keep_earlier_work(state: JobState, runs: Iterable[Run], definitions: Sequence[Job | None] = ()) -> JobState:
     """Return the job's state with the work of those of its unfinished runs that have a follow-up. The `definitions` are
     the adopted one and its edits. The work may take as much room as a dependent job has for its parents' runs."""
-    fires = {run.first.fire for run in runs if run.first.trigger is Trigger.SCHEDULE and not run.is_complete}
-    kept = [work for work in state.earlier_work if work.fire in fires]
-    for old, new in pairwise(definitions) if fires else ():
+    triggers = {run.first.fire: run.first.trigger for run in runs if not run.is_complete}
+    kept = [work for work in state.earlier_work if work.fire in triggers]
+    for old, new in pairwise(definitions) if triggers else ():
         if old is None or new is None or not is_follow_up(old, new) or (schedule := readable_schedule(old)) is None:
             continue
-        for fire in fires.difference(each.fire for each in kept):
+        for fire in triggers.keys() - {each.fire for each in kept}:
             work = EarlierWork(fire, old.executor, old.executor_config)
             is_last_fire = next_fire(old, schedule, fire - 1) == fire and next_fire(old, schedule, fire) is None
-            if is_last_fire and json_size([*kept, work]) <= MAX_PARENT_RUNS_BYTES:
+            is_one_time = is_last_fire if triggers[fire] is Trigger.SCHEDULE else old.ephemeral
+            if is_one_time and json_size([*kept, work]) <= MAX_PARENT_RUNS_BYTES:
                 kept.append(work)
     return replace(state, earlier_work=tuple(kept)) if kept or state.earlier_work else state
 
 
 def find_work(job: Job, state: JobState | None, execution: Execution) -> Job | EarlierWork:
     """Return the executor and the options that an execution runs."""
-    if state is None or not state.earlier_work or execution.trigger is not Trigger.SCHEDULE:
+    if state is None or not state.earlier_work:
         return job
     return next((work for work in state.earlier_work if work.fire == execution.fire), job)
