@@ -197,7 +197,7 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     # An ephemeral parent can't be deleted until its last dependent job has left it.
     parents = () if backlog.adopted is None else backlog.adopted.parents
     freed = [parent for parent in parents if parent not in scheduler.dependents]
-    step.finished_ephemeral_jobs += filter(scheduler.is_finished_ephemeral, (name, *freed))
+    step.finished_ephemeral_jobs += filter(scheduler.may_delete_itself, (name, *freed))
 
 
 def _apply_shadow_changes(state: JobState, definitions: Sequence[Job | None]) -> JobState:

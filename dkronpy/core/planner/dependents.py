@@ -27,7 +27,8 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
     scheduler.runs.remove_run(run.job, run.group)
     scheduler.resume_purge(run.job)
     step.drop_run(run.job, run.group)
-    if scheduler.is_finished_ephemeral(run.job) and run.succeeded:
+    was_awaited = run.may_have_run or scheduler.state(run.job).has_earlier_work(run.first.fire)
+    if was_awaited and scheduler.may_delete_itself(run.job):
         step.finished_ephemeral_jobs.append(run.job)
 
 

@@ -347,9 +347,14 @@ class SchedulerState(JobDefinitions):
             self.purging[name] = self.postponed_purges.pop(name)
 
     def finished_ephemeral_jobs(self) -> list[str]:
-        """Return the ephemeral jobs that have succeeded and whose run has left the store."""
-        finished = filter(self.is_finished_ephemeral, self.states.spent_among(self.jobs))
-        return [name for name in finished if not any(run.succeeded for run in self.runs.of_job(name))]
+        return [*filter(self.may_delete_itself, self.states.spent_among(self.jobs))]
+
+    def may_delete_itself(self, name: str) -> bool:
+        """Return whether the job is ephemeral, its successful run has left the store, and no run from before a
+        follow-up remains, whose retries the deletion would end."""
+        return self.is_finished_ephemeral(name) and not any(
+            run.succeeded or self.state(name).has_earlier_work(run.first.fire) for run in self.runs.of_job(name)
+        )
 
     def is_finished_ephemeral(self, name: str) -> bool:
         """Return whether the job is ephemeral and has succeeded. While an edit waits, the name may already belong to a

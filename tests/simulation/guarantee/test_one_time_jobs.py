@@ -162,6 +162,25 @@ def test_an_earlier_success_does_not_cancel_a_waiting_follow_up_that_was_edited(
     assert (world.sent, world.to_delete) == ([(1, "first"), (2, "first"), (1, "mended")], ["once"])
 
 
+@pytest.mark.parametrize("changes_leader", [False, True])
+@pytest.mark.parametrize("fail_rate", [0, 1])
+def test_a_follow_up_that_succeeds_first_leaves_the_earlier_retry_alone(fail_rate: int, changes_leader: bool) -> None:
+    world = OneTimeWorld(doing("first", ONCE))
+    world.fail_rate = 1
+    world.advance(3 * SECOND)
+    world.put(doing("second", AGAIN))
+    world.fail_rate = 0
+    world.advance(10 * SECOND)
+    world.put(doing("second", replace(AGAIN, owner="me")))
+    if changes_leader:
+        world.take_lead()
+    world.advance(SECOND)
+    assert not world.to_delete
+    world.fail_rate = fail_rate
+    world.advance(10 * SECOND)
+    assert (world.sent, world.to_delete) == ([(1, "first"), (1, "second"), (2, "first")], ["once"])
+
+
 def test_the_retry_of_a_recurring_job_runs_its_newest_definition() -> None:
     world = OneTimeWorld(doing("first", replace(ONCE, schedule="1 * * * * *")))
     world.fail_rate = 1
