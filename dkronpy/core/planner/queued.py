@@ -23,7 +23,7 @@ from dkronpy.core.planner.external_runs import mark_unreported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.results import count_missed, replace_execution
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import find_blocker, launch_run
+from dkronpy.core.planner.starting import ALREADY_SUCCEEDED, find_blocker, has_already_succeeded, launch_run
 from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
@@ -36,7 +36,6 @@ NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 MAX_RELEASED_JOBS = 128
 """How many of the jobs that wait for room on a node are tried in one step."""
 _BUSY_NODES = Blocker(Reason.NO_TARGET, Obstacle(behind=Bottleneck.NODES))
-_ALREADY_SUCCEEDED = Blocker(Reason.CANCELLED, "the job is ephemeral, and has already succeeded")
 
 
 def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
@@ -146,8 +145,8 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         return False
     if placeholder.key in scheduler.kills:  # This step had no room to cancel it.
         return False
-    if placeholder.trigger is Trigger.SCHEDULE and scheduler.is_finished_ephemeral(job.name):
-        skip_queued_run(scheduler, step, placeholder, _ALREADY_SUCCEEDED, now)
+    if has_already_succeeded(scheduler, placeholder):
+        skip_queued_run(scheduler, step, placeholder, ALREADY_SUCCEEDED, now)
         return True
     if find_blocker(scheduler, job, new=False) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):

@@ -38,6 +38,7 @@ from dkronpy.core.values.units import TimeNs
 
 MAX_QUEUED_TRIGGERS: Final = 100
 """How many triggered runs can wait for a concurrency group, even if the job's `queue_limit` is lower."""
+ALREADY_SUCCEEDED: Final = Blocker(Reason.CANCELLED, "the job is ephemeral, and has already succeeded")
 
 _REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 
@@ -77,6 +78,8 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
                 _record_without_running(scheduler, step, outcome)
             else:
                 add_run(scheduler, step, [outcome])
+    elif decision.trigger is Trigger.PARENT and has_already_succeeded(scheduler, template):
+        _skip(scheduler, step, template, ALREADY_SUCCEEDED)
     elif decision.reason is not None:
         _skip(scheduler, step, template, Blocker(decision.reason, decision.obstacle))
     elif job.handover is not None and job.handover.would_overlap and decision.trigger is Trigger.SCHEDULE:
@@ -86,6 +89,12 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
         _start_during_cutover(scheduler, step, job, template, job.handover.elsewhere)
     else:
         _start_or_queue(scheduler, step, job, template, now)
+
+
+def has_already_succeeded(scheduler: SchedulerState, run: Execution) -> bool:
+    """Return whether the run's job is ephemeral and finished, and nobody has asked for the run or its chain."""
+    is_finished = run.trigger in AUTOMATIC_TRIGGERS and scheduler.is_finished_ephemeral(run.job)
+    return is_finished and not (run.is_for_past or run.chain.by_hand)
 
 
 def _start_or_queue(scheduler: SchedulerState, step: Step, job: Job, template: Execution, now: TimeNs) -> None:

@@ -285,6 +285,23 @@ def test_a_parent_is_deleted_once_its_last_dependent_job_is_gone() -> None:
     assert not world.scheduler.dependents
 
 
+@pytest.mark.parametrize("is_queued", [False, True])
+def test_a_step_that_stays_after_its_success_only_runs_again_on_request(is_queued: bool) -> None:
+    step = Job("step", 0, parent_job="first", ephemeral=True, concurrency_groups=("db",))
+    world = OneTimeWorld(Job("first", 0, schedule="*/5 * * * * *"), step, Job("last", 0, parent_job="step"))
+    if is_queued:
+        world.limit("db", 0)
+    world.advance(12 * SECOND)
+    world.limit("db", 1)
+    world.advance(10 * SECOND)
+    runs = [execution for key, execution in sorted(world.history.items()) if key[0] == "step"]
+    assert [run.reason or run.state for run in runs] == ["success", "cancelled", "cancelled", "cancelled"]
+    assert world.to_delete == ["step"]  # The store refuses to delete a parent.
+    world.trigger("first")
+    world.advance(SECOND)
+    assert world.store.states["step"].success_count == 2
+
+
 def test_the_queue_forgets_the_turn_of_a_deleted_job() -> None:
     world = OneTimeWorld(*(replace(ONCE, name=name, concurrency_groups=("one",)) for name in ("a", "b")))
     world.advance(2 * SECOND)
