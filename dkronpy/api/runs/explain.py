@@ -348,7 +348,7 @@ def _explain_missing_node(job: Job, fit: MatchingNodes, away: Sequence[str]) -> 
         why = f"{join_names_with_verb(away, 'is', 'are')} away"
         more = f"Start {'it' if len(away) == 1 else 'one of them'} again."
         if drained := next((name for name, remark in fit.absent if remark == "drained"), None):
-            more = f'To let {drained} take runs again, enter "dkron node undrain {drained}".'
+            more = f'Start {drained} if it is down, and enter "dkron node undrain {drained}".'
     else:
         condition = f"has the job's tags ({format_tags(job)})" if job.tags else "can run it"
         why = f"{NO_NODE_TEXT} {condition}"

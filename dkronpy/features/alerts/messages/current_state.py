@@ -110,9 +110,9 @@ def _refresh_job(subject: NotificationSubject, newest: Outage, state: JobState) 
 
 
 def _node_presence(name: str, job: Job | None, mirror: Mirror, members: Iterable[Member]) -> NodePresence:
-    if name in mirror.drains:
-        return NodePresence.DRAINED
     member = next((member for member in members if member.name == name), None) if name else None
+    if name in mirror.drains:
+        return NodePresence.DRAINED if member is None or member.is_alive else NodePresence.DRAINED_AND_AWAY
     if member is None or (member.is_alive and job is not None and member.has_lost_executor(job.executor)):
         return NodePresence.UNKNOWN
     return NodePresence.BACK if member.is_alive else NodePresence.AWAY

@@ -258,6 +258,7 @@ def node_advice(node: str, presence: NodePresence) -> str:
         NodePresence.AWAY: f"Start {node} again.",
         NodePresence.UNREACHABLE: f'{node} is up, but unreachable. "dkron status" names the closed ports.',
         NodePresence.DRAINED: f'To let {node} take runs again, enter "dkron node undrain {node}".',
+        NodePresence.DRAINED_AND_AWAY: f'Start {node} again, and enter "dkron node undrain {node}".',
         NodePresence.BACK: f"{node} is back.",
         NodePresence.UNKNOWN: f"Check that {node} can take runs.",
     }[presence]

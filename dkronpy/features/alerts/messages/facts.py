@@ -38,6 +38,7 @@ class NodePresence(Enum):
     UNREACHABLE = auto()
     """The node is running, but gets no runs because its ports are closed."""
     DRAINED = auto()
+    DRAINED_AND_AWAY = auto()
     BACK = auto()
     UNKNOWN = auto()
 

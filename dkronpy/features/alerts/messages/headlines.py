@@ -106,8 +106,9 @@ def _describe_failure(facts: SubjectFacts) -> Headline:
 def _describe_absence(facts: SubjectFacts) -> str:
     """Return a clause about the absent node that caused the outage, or "" if the outage has another cause."""
     node = facts.outage.node
-    lasting = {NodePresence.DRAINED: "is drained", NodePresence.UNREACHABLE: "is unreachable"}
-    return node and f"{node} {lasting.get(facts.presence, 'was away')}"
+    if facts.presence in (NodePresence.DRAINED, NodePresence.DRAINED_AND_AWAY):
+        return f"{node} is drained"
+    return node and f"{node} {'is unreachable' if facts.presence is NodePresence.UNREACHABLE else 'was away'}"
 
 
 def _describe_missed_run(facts: SubjectFacts) -> Headline:

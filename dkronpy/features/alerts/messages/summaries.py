@@ -24,6 +24,7 @@ _PRESENCE_PHRASES: Final = {
     NodePresence.AWAY: "is away",
     NodePresence.UNREACHABLE: "is unreachable",
     NodePresence.DRAINED: "is drained",
+    NodePresence.DRAINED_AND_AWAY: "is drained and away",
     NodePresence.BACK: "was away, but is back",
     NodePresence.UNKNOWN: "was away",
 }

@@ -105,7 +105,7 @@ async def test_a_future_fire_without_its_node(node: ApiNode, api: TestClient) ->
     assert await told(catchup={"window": "10m"}) == Mentions("db1 is away … 10m")
     assert await told(catchup={"policy": "none"}) == "db1 is away. Start it again."
     assert (await api.post("/v1/nodes/db1/drain")).status == 200
-    assert await told() == Mentions("db1 (drained) is away … dkron node undrain db1")
+    assert await told() == Mentions("db1 (drained) is away … Start db1 … dkron node undrain db1")
 
 
 @pytest.mark.parametrize(

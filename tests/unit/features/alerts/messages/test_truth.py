@@ -155,6 +155,9 @@ async def test_what_has_become_of_a_node() -> None:
     said = await world.text(about[0])
     assert said.startswith("a did not run: n2 is drained\n")
     assert "dkron node undrain n2" in said
+    world.node("n2", alive=False)
+    assert await world.title(*about) == "n2 is drained and away: 2 jobs affected"
+    assert await world.text(about[0]) == Mentions("a did not run: n2 is drained … Start n2 again … node undrain n2")
 
 
 async def test_every_alarm_has_words_for_its_end() -> None:
@@ -230,9 +233,9 @@ class Story:
         self.chance = chance = random.Random(seed)
         self.world = World()
         self.world.now += chance.choice([0, 6 * HOUR])
-        self.node = chance.choice(["away", "back", "drained"])
-        self.world.node("n2", alive=self.node == "back")
-        if self.node == "drained":
+        self.node = chance.choice(["away", "back", "drained", "drained and away"])
+        self.world.node("n2", alive="away" not in self.node)
+        if "drained" in self.node:
             self.world.mirror.drains["n2"] = Versioned(Drain(NOW), 1)
         # In most stories the jobs have much in common, so that they are summed up together.
         self.problems = chance.sample([*RUNS], chance.choice([1, 1, 2, 4]))
@@ -279,9 +282,9 @@ async def test_no_message_says_what_does_not_hold(seed: int) -> None:
         problems = {subject.outage.problem for subject in about}
         untrue = {
             r"(?i)\bfail(ed|s|ing)\b(?! or were missed)": OutageKind.FAILED not in problems,
-            r"n2 is away|Start n2": story.node != "away",
+            r"n2 is away|Start n2": "away" not in story.node,
             r"is back": story.node != "back",
-            r"drained": story.node != "drained",
+            r"drained": "drained" not in story.node,
             r"(?i)still|urgent|acknowledge|has not|so far|fix the|waits? for": not any(story.troubled),
             r"works? again|succeeded|have to do anything": all(story.troubled),
             r"\b1 (more )?(jobs|runs|days)|\b([2-9]|\d\d) (job|run|day)\b|\b1 job (fail|work|are|have)\b": True,
