@@ -98,7 +98,8 @@ def _describe_failure(facts: SubjectFacts) -> Headline:
     where = f" on {len(failed)} of {len(facts.run)} nodes" if len(failed) > 1 else first.node and f" on {first.node}"
     if not first.state.may_have_run:
         reason = _describe_absence(facts) or explain_failure(first) or explain_reason(first)
-        return Headline(JobCondition.MISSED, "did not run", where, reason)
+        verb = "could not be retried" if first.attempt > 1 else "did not run"
+        return Headline(JobCondition.MISSED, verb, where, reason)
     reason = facts.error_line or explain_failure(first)
     return Headline(JobCondition.FAILED, FAILURE_VERBS.get(first.state, "failed"), where, reason)
 

@@ -113,6 +113,14 @@ async def test_a_job_that_a_standby_copied_during_its_outage_is_still_the_same_j
     assert "deleted" not in await world.text(failed("x"), reminder=True)
 
 
+async def test_a_run_whose_retry_found_no_node_has_run() -> None:
+    world = World()
+    world.job("x")
+    await world.ran("x")
+    await world.ran("x", attempt=2, state=ExecutionState.MISSED, reason=Reason.NO_TARGET, started=None, exit_code=None)
+    assert await world.title(failed("x", node="db1")) == "x could not be retried on db1: db1 was away"
+
+
 async def test_an_unusual_run_ends_a_failure() -> None:
     world = World()
     world.state(failed("x", problem=OutageKind.UNUSUAL, since=NOW))
