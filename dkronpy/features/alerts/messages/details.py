@@ -242,6 +242,8 @@ def _suggest_fix(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
         case JobCondition.WAITING:
             yield "It starts as soon as it can."
             yield "" if outage.node else "Check what it waits for."
+        case JobCondition.FAILED if job.has_late_success:
+            yield "That run did its work, but the job counts as failed until its next success."
         case JobCondition.FAILED if outage.node or (execution is not None and execution.state is ExecutionState.LOST):
             yield "Check whether it did its work before you run it again."
         case JobCondition.FAILED:
@@ -333,7 +335,7 @@ def _can_rerun_help(job: SubjectFacts, execution: Execution | None) -> bool:
     """Return false if the job is started elsewhere, is only slow, waits for another run or job, or has run again."""
     if job.job is None or job.job.is_external or job.subject.trend is not None or _blocking_job(job):
         return False
-    if job.outage.mended_for:
+    if job.outage.mended_for or (job.has_late_success and job.outage.count == 1):
         return False
     if execution is None:
         return job.outage.problem in (OutageKind.FAILED, OutageKind.MISSED) and not job.outage.blocked_by

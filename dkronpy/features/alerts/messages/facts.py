@@ -92,6 +92,11 @@ class SubjectFacts(msgspec.Struct, frozen=True):
         )
 
     @property
+    def has_late_success(self) -> bool:
+        """Whether the run was lost and has since reported success, which doesn't end the outage."""
+        return self.is_broken and not self.failed_executions and any(execution.replaced for execution in self.run)
+
+    @property
     def has_failed_for_past(self) -> bool:
         """Whether the failed run was for a past time, whose work is missing even if the job's newer runs succeed."""
         return not self.outage.mended_for and any(execution.is_for_past for execution in self.failed_executions)

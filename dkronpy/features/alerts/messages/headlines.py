@@ -93,6 +93,8 @@ def _describe_failure(facts: SubjectFacts) -> Headline:
     failed = facts.failed_executions
     if not failed:
         where = outage.node and f" on {outage.node}"
+        if facts.has_late_success:
+            return Headline(JobCondition.FAILED, "was lost", f"{where}, but has since reported success")
         return Headline(JobCondition.FAILED, "failed", where, outage.detail or outage.cause)
     first = failed[0]
     where = f" on {len(failed)} of {len(facts.run)} nodes" if len(failed) > 1 else first.node and f" on {first.node}"
@@ -200,7 +202,7 @@ def write_headline(facts: MessageFacts, job: SubjectFacts) -> Headline:
         return Headline(JobCondition.FLAPPING, f"{'still ' if is_repeat else ''}{pattern} since {since}")
     if is_repeat and problem.condition is JobCondition.BLOCKED:
         return problem._replace(verb="is still blocked")
-    if is_repeat and problem.condition in _STILL_BROKEN_VERBS:
+    if is_repeat and problem.condition in _STILL_BROKEN_VERBS and not job.has_late_success:
         return _describe_still_broken(facts, job, problem)
     return problem
 

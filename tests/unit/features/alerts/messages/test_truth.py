@@ -121,6 +121,18 @@ async def test_a_run_whose_retry_found_no_node_has_run() -> None:
     assert await world.title(failed("x", node="db1")) == "x could not be retried on db1: db1 was away"
 
 
+@pytest.mark.parametrize("reminder", [False, True])
+async def test_a_lost_run_whose_success_is_reported_later(reminder: bool) -> None:
+    world = World()
+    world.job("x")
+    world.node("db1", alive=True)
+    await world.ran("x", state=ExecutionState.SUCCESS, exit_code=0, replaced=(f"lost at {NOW}: out of contact",))
+    said = await world.text(failed("x", node="db1"), reminder=reminder, url="")
+    assert said.startswith("x was lost on db1, but has since reported success\n")
+    assert "until its next success" in said
+    assert "run it again" not in said
+
+
 async def test_an_unusual_run_ends_a_failure() -> None:
     world = World()
     world.state(failed("x", problem=OutageKind.UNUSUAL, since=NOW))
