@@ -52,7 +52,7 @@ _STATE_WORDS: Final = {
     ExecutionState.SUCCESS: "succeeded",
     ExecutionState.RUNNING: "is running",
     ExecutionState.DISPATCHED: "is about to start",
-    ExecutionState.QUEUED: "is about to be tried again",
+    ExecutionState.QUEUED: "waits to be tried again",
     ExecutionState.MISSED: "could not start",
     ExecutionState.SKIPPED: "could not start",
 }
@@ -112,7 +112,10 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
         return VerdictText(verdict, f"it did not run, because {because}", more)
     last = Run(run).last_attempts()
     verdict = FireVerdict.RAN if any(execution.state.is_final for execution in run) else FireVerdict.IN_FLIGHT
-    return VerdictText(verdict, f"{_describe_trigger(first, show)}it {_describe_results(last)}", _explain_delay(first))
+    details = _explain_delay(first)
+    if retry_times := [execution.not_before for execution in last if execution.state is ExecutionState.QUEUED]:
+        details = f"{details} The next attempt is due on {show(min(retry_times))}.".strip()
+    return VerdictText(verdict, f"{_describe_trigger(first, show)}it {_describe_results(last)}", details)
 
 
 def _describe_reason(record: Execution, job: Job | None, show: TimeFormatter) -> str:

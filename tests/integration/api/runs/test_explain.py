@@ -248,6 +248,12 @@ async def test_results_on_several_nodes(node: ApiNode, api: TestClient) -> None:
     assert found == Mentions("succeeded on a and b … failed on c (exit code 3) … succeeded on d at attempt 2")
 
 
+async def test_when_a_retry_is_due(node: ApiNode, api: TestClient) -> None:
+    queued = idle(DUE, ExecutionState.QUEUED, "", attempt=2, node="node1", not_before=DUE + 3600 * SECOND)
+    found = await words(node, api, ran(DUE, ExecutionState.FAILED), queued)
+    assert found == Mentions("waits to be tried again on node1 … due on Wed 18 Nov, 12:06:50")
+
+
 async def test_who_ended_a_run(node: ApiNode, api: TestClient) -> None:
     killed = msgspec.structs.replace(ran(DUE, ExecutionState.KILLED), ended_by="anna", error="killed on request")
     assert await words(node, api, killed) == "it was killed on node1 by anna."
