@@ -133,7 +133,7 @@ def _execution_rows(job: SubjectFacts, execution: Execution, format_time: TimeFo
         nodes = [failed.node for failed in job.failed_executions]
         yield "Failed on" if execution.state.is_final else "Runs on", join_names(nodes)
     by = f" by {user_name(execution.origin.by)}" if execution.origin is not None and execution.origin.by else ""
-    late = execution.started - execution.fire if execution.started and execution.fire else 0
+    late = execution.delay or 0
     delay = f", started {format_span(late)} late" if late >= SECOND else ""
     if execution.scheduled_time != execution.fire:
         yield "Ran again for" if execution.rerun_of else "Scheduled for", format_time(execution.scheduled_time)

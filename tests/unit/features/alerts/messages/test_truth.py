@@ -133,6 +133,14 @@ async def test_a_lost_run_whose_success_is_reported_later(reminder: bool) -> Non
     assert "run it again" not in said
 
 
+async def test_the_wait_for_a_retry_is_no_late_start() -> None:
+    world = World()
+    world.job("x")
+    await world.ran("x", started=DUE)
+    await world.ran("x", attempt=2, started=DUE + MINUTE)
+    assert " late" not in await world.text(failed("x"))
+
+
 async def test_an_unusual_run_ends_a_failure() -> None:
     world = World()
     world.state(failed("x", problem=OutageKind.UNUSUAL, since=NOW))

@@ -37,7 +37,7 @@ async def test_a_failed_run() -> None:
         "Job:           Nightly backup\n"
         "Owner:         db team\n"
         "Node:          db1\n"
-        "Due:           Sun 20 Dec, 02:30 CET, started 12s late\n"
+        "Due:           Sun 20 Dec, 02:30 CET\n"
         "Ran for:       1m\n"
         "Result:        exit code 1\n"
         "Attempts:      2\n"
