@@ -113,6 +113,8 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
     last = Run(run).last_attempts()
     verdict = FireVerdict.RAN if any(execution.state.is_final for execution in run) else FireVerdict.IN_FLIGHT
     details = _explain_delay(first)
+    if any(execution.replaced and execution.success for execution in last):
+        details = f"{details} When its result arrived, it had already been counted as lost.".strip()
     if retry_times := [execution.not_before for execution in last if execution.state is ExecutionState.QUEUED]:
         details = f"{details} The next attempt is due on {show(min(retry_times))}.".strip()
     return VerdictText(verdict, f"{_describe_trigger(first, show)}it {_describe_results(last)}", details)

@@ -254,6 +254,11 @@ async def test_when_a_retry_is_due(node: ApiNode, api: TestClient) -> None:
     assert found == Mentions("waits to be tried again on node1 … due on Wed 18 Nov, 12:06:50")
 
 
+async def test_a_result_that_has_replaced_a_loss(node: ApiNode, api: TestClient) -> None:
+    late = msgspec.structs.replace(ran(DUE), replaced=(f"lost at {DUE}: out of contact",))
+    assert await words(node, api, late) == Mentions("succeeded on node1 … already been counted as lost")
+
+
 async def test_who_ended_a_run(node: ApiNode, api: TestClient) -> None:
     killed = msgspec.structs.replace(ran(DUE, ExecutionState.KILLED), ended_by="anna", error="killed on request")
     assert await words(node, api, killed) == "it was killed on node1 by anna."
