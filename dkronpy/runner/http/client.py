@@ -90,7 +90,8 @@ class HttpJobClient:
 def _wait_for_host(queue: HostQueue, limit: int, write: Callable[[bytes], None]) -> Awaitable[object]:
     if len(queue) < limit:
         return queue.enter(limit)
-    note = f"waiting behind {len(queue)} calls to the same host, which takes {limit} at a time"
+    calls = "1 call" if len(queue) == 1 else f"{len(queue)} calls"
+    note = f"waiting behind {calls} to the same host, which takes {limit} at a time"
     return _wait_with_note(queue.enter(limit), note, write)
 
 

@@ -301,6 +301,7 @@ async def test_calls_wait_in_order_say_so_and_can_be_killed(agent: Agent):
         limited = {"executor": "http", "method": "POST", "maxCallsPerHost": "1"}
         keys = [await agent.start(url=f"{slow.url}/{number}", **limited) for number in range(4)]
         await agent.until(lambda: agent.heard(OutputGrew, keys[3]))
+        assert agent.output(keys[1]).startswith(b"dkron: waiting behind 1 call to")
         assert agent.output(keys[3]).startswith(b"dkron: waiting behind 3 calls")
         assert (await agent.run(url=fast.url, **limited)).error == ""
         assert (await agent.run(executor="http", method="POST", url=f"{slow.url}/unlimited")).error == ""
