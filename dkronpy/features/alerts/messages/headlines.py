@@ -127,7 +127,7 @@ def _describe_missed_run(facts: SubjectFacts) -> Headline:
 
 def _describe_late_run(facts: SubjectFacts, now: TimeNs) -> Headline:
     # `outage.detail` is out of date: it says how late the run was when the leader noticed the delay.
-    first = facts.run[0] if facts.run else None
+    first = next((execution for execution in facts.run if execution.attempt <= 1), None)
     if first is not None and first.started:
         delay = f"{format_span(first.started - first.fire)} after it was due"
         return Headline(JobCondition.LATE, "started late", f" on {first.node}", delay)

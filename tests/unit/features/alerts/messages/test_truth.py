@@ -141,6 +141,14 @@ async def test_the_wait_for_a_retry_is_no_late_start() -> None:
     assert " late" not in await world.text(failed("x"))
 
 
+async def test_a_late_run_that_waits_for_its_retry_has_started() -> None:
+    world = World()
+    world.job("x")
+    await world.ran("x")
+    await world.ran("x", attempt=2, state=ExecutionState.QUEUED, started=None, finished=None, exit_code=None)
+    assert await world.title(failed("x", problem=OutageKind.LATE, node="db1")) == "x was late: db1 was away"
+
+
 async def test_an_unusual_run_ends_a_failure() -> None:
     world = World()
     world.state(failed("x", problem=OutageKind.UNUSUAL, since=NOW))
