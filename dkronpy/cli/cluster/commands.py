@@ -196,11 +196,12 @@ def _fetch_silences_and_flapping(context: CommandContext) -> tuple[list[Silence]
 
 
 def _fetch_drained_nodes(context: CommandContext) -> list[str]:
-    """Return the drained nodes. A forgotten drain keeps jobs from running although the cluster is healthy."""
+    """Return the live nodes that are drained. A forgotten drain stops jobs although the cluster is healthy."""
     try:
-        return [member["Name"] for member in context.client.members() if member.get("drained")]
+        members = context.client.members()
     except Refused:  # The rest of the status then says what is wrong with the server.
         return []
+    return [member["Name"] for member in members if member.get("drained") and member["statusText"] == "alive"]
 
 
 def list_members(context: CommandContext, _arguments: Namespace) -> None:

@@ -648,7 +648,8 @@ def test_status_shows_the_alarms(dkron: Dkron, server: FakeServer) -> None:
 def test_status_names_the_drained_nodes(dkron: Dkron, server: FakeServer) -> None:
     server.on("GET", "/v1/pause", {"paused": False})
     server.on("GET", "/health", {"status": "healthy", "leader_name": "n1"})
-    server.on("GET", "/v1/members", [{"Name": "n1", "drained": {"by": "ops"}}, {"Name": "n2"}])
+    drained = {"Name": "n1", "statusText": "alive", "drained": {"by": "ops"}}
+    server.on("GET", "/v1/members", [drained, {"Name": "n2"}, drained | {"Name": "n3", "statusText": "left"}])
     result = dkron("status", "--format=pretty")
     assert (result.code, result.out.splitlines()[-1].split()) == (0, ["Drained", "n1"])
 
