@@ -95,6 +95,27 @@ def test_a_command_and_a_script_are_not_mixed_and_a_deleted_job_comes_back(dashb
     assert options == {"command": "date", "shell": "true", "cwd": "/srv"}
 
 
+def test_an_edit_follows_a_job_that_is_renamed_meanwhile(dashboard: Dashboard) -> None:
+    browser, server = dashboard.browser, dashboard.server
+    dashboard.job("moving-1", schedule="@yearly")
+    dashboard.open("/edit/moving-1")
+    browser.fill("#field-executor_config-command", "date")
+    server.call("POST", "/v1/jobs/moving-1/rename", {"name": "moving-2"})
+    browser.click("button", "Save…")
+    assert "deleted" not in browser.text_of("dialog")
+    browser.find(".edits", "renamed the job")
+    browser.click("button", "Merge and edit")
+    browser.click("button", "Save…")
+    browser.find("dialog", "Save moving-2?")
+    server.call("POST", "/v1/jobs/moving-2/rename", {"name": "moving-3"})
+    browser.click("dialog button", "Save")
+    browser.click("button", "Merge and save")
+    browser.shows("moving-3 was changed.")
+    (job,) = server.call("GET", "/v1/jobs?q=moving-")
+    assert (job["name"], job["executor_config"]["command"]) == ("moving-3", "date")
+    assert (browser.refused(412), browser.refused(404)) == (1, 2)
+
+
 @pytest.mark.parametrize(
     ("kind", "view", "first", "theirs"),
     [

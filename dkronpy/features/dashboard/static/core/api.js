@@ -9,6 +9,8 @@ export class ApiError extends Error {
     super(problem.detail || problem.title || `the server answered with ${status}`);
     this.status = status;
     this.errors = problem.errors ?? [];
+    /** The present name of a job that was asked for by a former one. Only the text of the answer has it. */
+    this.newName = status === 404 ? /^job '[^']+' was renamed to '([^']+)'/.exec(this.message)?.[1] : undefined;
   }
 }
 

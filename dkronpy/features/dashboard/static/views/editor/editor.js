@@ -90,10 +90,10 @@ function Form({ name, after, opened = null, start }) {
   const continues = useRef(false); // whether the form for the next step follows
   const { stored, save, check, dialog } = useMergedSaving(form, JOB, opened, async (body, version) => {
     const response = version
-      ? await ask('PUT', jobPath(name), { body, query: version.record.source ? { take: 'true' } : {}, headers: { 'If-Match': version.tag } })
+      ? await ask('PUT', jobPath(version.record.name), { body, query: version.record.source ? { take: 'true' } : {}, headers: { 'If-Match': version.tag } })
       : await ask('POST', 'jobs', { body, headers: { 'If-None-Match': '*' } });
     const { warnings = [] } = await response.json();
-    toast(version ? `${name} was changed.` : `${body.name} was created.`);
+    toast(version ? `${version.record.name} was changed.` : `${body.name} was created.`);
     const unseen = warnings.filter(({ field }) => !form.warnings(field).length);
     unseen.forEach(({ field, message }) => toast(`${body.name} may not do what you mean. ${field}: ${message}.`, true));
     form.release();
@@ -151,7 +151,7 @@ function Form({ name, after, opened = null, start }) {
       ${!narrow.value && tried}
       <div ref=${panel}>${beside === 'JSON' ? html`<${Json} draft=${draft} onDraft=${form.changeAll} />` : html`<${Preview} draft=${draft} before=${before} preview=${form.preview} able=${form.executor?.nodes} />`}</div>
     </div>
-    ${asking && html`<${Dialog} title="Save ${name}?" onClose=${() => setAsking(false)}>
+    ${asking && html`<${Dialog} title="Save ${stored.record.name}?" onClose=${() => setAsking(false)}>
       ${Object.keys(changes).length ? html`<${Difference} changes=${changes} />` : html`<p>No changes.</p>`}
       <${TakeOver} source=${stored.record.source} />
       <div class="actions"><button type="button" class="button" onClick=${() => setAsking(false)}>Back</button>

@@ -27,7 +27,7 @@ export function Changed({ type, base, current, draft, onAdopt, onSave, onClose }
   const undecided = clashes.some(({ path }) => !choices[path]);
   return html`<${Dialog} title="${base.record.name} was changed while you were editing" onClose=${onClose}>
     <div class="conflict stack">
-      <${Edits} type=${type} base=${base} />
+      <${Edits} type=${type} base=${base} renamed=${current.record.name !== base.record.name} />
       ${Object.keys(theirs).length > 0 && html`<details open=${!clashes.length}><summary>All their changes</summary><${Difference} changes=${theirs} /></details>`}
       ${clashes.map((clash) => html`<${Choice} key=${clash.path} clash=${clash} chosen=${choices[clash.path]}
         onChoose=${(/** @type {Side} */ side) => setChoices({ ...choices, [clash.path]: side })} />`)}
@@ -60,13 +60,13 @@ export function Deleted({ type, base, onSave, onClose }) {
 async function editsAfter({ noun }, { record: { name }, since }, deleted, signal) {
   /** @type {any[]} */
   const edits = await (noun === 'job' && !deleted ? get(jobPath(name, 'changes'), {}, { signal }) : get('activity', { kind: noun, name, since, allowed: true }, { signal }));
-  return edits.filter(({ at, action }) => ['created', 'changed', 'deleted'].includes(action) && Date.parse(at) > Date.parse(since)).reverse()
+  return edits.filter(({ at, action }) => ['created', 'changed', 'renamed', 'deleted'].includes(action) && Date.parse(at) > Date.parse(since)).reverse()
     .map((edit) => ({ ...edit, fields: edit.action === 'changed' && (edit.detail?.replaceAll('_', ' ') ?? changedFields(edit.changes)) }));
 }
 
-/** @param {{type: RecordType, base: Version, deleted?: boolean}} props */
-function Edits({ type, base, deleted = false }) {
-  const { data, error } = useLoad((/** @type {AbortSignal} */ signal) => editsAfter(type, base, deleted, signal), [base]);
+/** @param {{type: RecordType, base: Version, deleted?: boolean, renamed?: boolean}} props */
+function Edits({ type, base, deleted = false, renamed = false }) {
+  const { data, error } = useLoad((/** @type {AbortSignal} */ signal) => editsAfter(type, base, deleted || renamed, signal), [base]);
   if (error) return html`<p class="muted">The server can’t say who it was: ${error.message}</p>`;
   if (!data?.length) return html`<p class="muted">${data ? 'There is no record of who it was.' : 'Looking up who it was…'}</p>`;
   return html`<ul class="edits">

@@ -33,6 +33,14 @@ export async function readVersion({ noun, definitionOf }, name, signal) {
   };
 }
 
+/** Follows a rename, and returns null if the record was deleted. @param {RecordType} type @param {string} name @returns {Promise<Version | null>} */
+function readCurrent(type, name) {
+  return readVersion(type, name).catch((error) => {
+    if (error.newName) return readCurrent(type, error.newName);
+    return error.status === 404 ? null : Promise.reject(error);
+  });
+}
+
 /**
  * `save()` calls `write(draft, version)`, which is as for `useSaving`; the version is null for a new record. If the record has changed,
  * `dialog` merges the changes first. `check(then)` calls `then` instead of writing. `stored` is the version that the draft builds on.
@@ -49,7 +57,7 @@ export function useMergedSaving(form, type, opened, write) {
   /** Opens the dialog if so. @param {Version | null} version */
   const isOutdated = async (version) => {
     if (!version) return false;
-    const current = await readVersion(type, version.record.name).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
+    const current = await readCurrent(type, version.record.name);
     if (current?.tag === version.tag) return false;
     setConflict({ current });
     return true;
