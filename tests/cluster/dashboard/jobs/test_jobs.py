@@ -201,6 +201,17 @@ def test_rename_a_job(dashboard: Dashboard) -> None:
     browser.refused(404)
 
 
+def test_pages_under_an_old_name_link_to_the_renamed_job(dashboard: Dashboard) -> None:
+    browser = dashboard.browser
+    dashboard.job("old-name", schedule="@manually")
+    dashboard.server.call("POST", "/v1/jobs/old-name/rename", {"name": "größer"})
+    for view in ("/jobs/old-name", "/edit/old-name", "/jobs/old-name/runs/1"):
+        dashboard.open(view)
+        browser.click(".error-box a", "Open größer")
+        browser.find("h1", "größer")
+    assert browser.refused(404) >= 3
+
+
 def test_bring_back_an_earlier_version(dashboard: Dashboard) -> None:
     browser, server = dashboard.browser, dashboard.server
     dashboard.job("earlier", "echo one", schedule="@every 1h")

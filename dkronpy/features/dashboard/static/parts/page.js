@@ -1,5 +1,6 @@
 // Parts that most views share: headings, errors and cards.
 import { html, useEffect } from '../lib.js';
+import { href } from '../core/router.js';
 
 /** From this many characters on, the heading may cut off a title. */
 export const LONG_TITLE = 40;
@@ -27,7 +28,7 @@ export function Card({ title, aside, flush, children, className = '' }) {
 }
 
 export function Failure({ error }) {
-  return html`<div class="error-box" role="alert">${error.message}</div>`;
+  return html`<div class="error-box" role="alert">${error.message}${error.newName && html`. <a href=${href(['jobs', error.newName])}>Open ${error.newName}</a>`}</div>`;
 }
 
 export function Empty({ children }) {
