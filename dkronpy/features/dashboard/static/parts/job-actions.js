@@ -1,5 +1,6 @@
 // What can be done with a job by its name, for its row, its page and several jobs at once.
 import { ask, get, jobPath, post } from '../core/api.js';
+import { ms } from '../core/time.js';
 import { attempt, confirm } from './dialog.js';
 import { IN_PROGRESS } from './state.js';
 
@@ -13,10 +14,19 @@ export const AFTER_DISABLING = 'Runs that are in progress or were started by han
 export async function endRuns(name) {
   for (const status of ['queued', IN_PROGRESS]) {
     const runs = await get(jobPath(name, 'executions'), { status, output_size_limit: 0, limit: MOST });
-    await Promise.all(runs.map((run) => post(jobPath(name, 'executions', run.id, 'kill'), {}).catch((error) => {
+    await Promise.all([...Map.groupBy(runs, (run) => run.node_name).values()].map((ofNode) => endInTurn(name, ofNode)));
+  }
+}
+
+const startOf = (run) => (run.started_at ? ms(run.started_at) : Number.MAX_SAFE_INTEGER);
+
+/** End a node's runs, the latest start first. A call that waits for its host counts as started, and is sent once an earlier one ends. */
+async function endInTurn(name, runs) {
+  for (const run of runs.toSorted((a, b) => startOf(b) - startOf(a))) {
+    await post(jobPath(name, 'executions', run.id, 'kill'), {}).catch((error) => {
       const hasMovedOn = run.attempt ? error.status === 409 && !run.external_id : [404, 409].includes(error.status);
       if (!hasMovedOn) throw error;
-    })));
+    });
   }
 }
 
