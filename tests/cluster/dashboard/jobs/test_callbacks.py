@@ -50,3 +50,12 @@ def test_ending_a_job_does_not_send_the_retries_that_wait_for_its_host(dashboard
         end_runs(dashboard, "crowded")
     assert [url.split("/")[-2] for url in requested if url.endswith("/kill")] == [waiting["id"], sent["id"]]
     assert len(shop.requests) == 2
+
+
+def test_ending_a_job_ends_more_than_a_page_of_calls(dashboard: Dashboard, shop: Receiver) -> None:
+    create_callback(dashboard, "backlog", shop)
+    shop.hanging = True
+    for _ in range(1001):
+        dashboard.server.call("POST", "/v1/jobs/backlog/run")
+    until(lambda: dashboard.server.call("GET", "/v1/jobs/backlog")["running"] == 1001, 60, "all runs have begun")
+    end_runs(dashboard, "backlog")

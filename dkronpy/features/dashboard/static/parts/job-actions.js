@@ -1,5 +1,5 @@
 // What can be done with a job by its name, for its row, its page and several jobs at once.
-import { ask, get, jobPath, post } from '../core/api.js';
+import { ask, jobPath, post } from '../core/api.js';
 import { ms } from '../core/time.js';
 import { attempt, confirm } from './dialog.js';
 import { IN_PROGRESS } from './state.js';
@@ -13,9 +13,20 @@ export const AFTER_DISABLING = 'Runs that are in progress or were started by han
 /** End all runs of a job. Those that wait go first, or they would start in place of the others. */
 export async function endRuns(name) {
   for (const status of ['queued', IN_PROGRESS]) {
-    const runs = await get(jobPath(name, 'executions'), { status, output_size_limit: 0, limit: MOST });
+    const runs = await listRuns(name, status);
     await Promise.all([...Map.groupBy(runs, (run) => run.node_name).values()].map((ofNode) => endInTurn(name, ofNode)));
   }
+}
+
+async function listRuns(name, status) {
+  const runs = [];
+  let cursor = '';
+  do {
+    const response = await ask('GET', jobPath(name, 'executions'), { query: { status, output_size_limit: 0, limit: MOST, cursor } });
+    runs.push(...(await response.json()));
+    cursor = response.headers.get('X-Next-Cursor');
+  } while (cursor);
+  return runs;
 }
 
 const startOf = (run) => (run.started_at ? ms(run.started_at) : Number.MAX_SAFE_INTEGER);
