@@ -59,3 +59,18 @@ def test_ending_a_job_ends_more_than_a_page_of_calls(dashboard: Dashboard, shop:
         dashboard.server.call("POST", "/v1/jobs/backlog/run")
     until(lambda: dashboard.server.call("GET", "/v1/jobs/backlog")["running"] == 1001, 60, "all runs have begun")
     end_runs(dashboard, "backlog")
+
+
+def test_the_page_of_a_finished_one_off_call_shows_its_run(dashboard: Dashboard, shop: Receiver) -> None:
+    browser = dashboard.browser
+    create_callback(dashboard, "one-off", shop, ephemeral=True)
+    shop.answer = "billed"
+    dashboard.open("/jobs/one-off")
+    browser.shows("No runs yet.")
+    dashboard.server.call("POST", "/v1/jobs/one-off/run")
+    browser.shows("This job has succeeded and deleted itself.", "Succeeded", "billed")
+    assert browser.violations() == []
+    browser.click(".runs a.opens")
+    browser.shows("Run of one-off", "billed")
+    browser.open("about:blank")
+    assert browser.refused(404) >= 1

@@ -8,16 +8,22 @@ import { relative, show } from '../../core/time.js';
 import { Difference, differences } from '../../parts/difference.js';
 import { Dialog, toast } from '../../parts/dialog.js';
 import { Card, Failure } from '../../parts/page.js';
+import { RunList } from '../../parts/runs.js';
+
+/** The author that the server records when an ephemeral job deletes itself. */
+const ITSELF = 'ephemeral';
 
 /** Without a `job`, the error `missing` says so. */
-export function JobChanges({ job, name = job.name, missing, allows }) {
+export function JobChanges({ job, name = job.name, missing, beat, allows }) {
   const { data, error } = useLoad((signal) => get(jobPath(name, 'changes'), {}, { signal }), [name, job?.updated_at]);
   const [chosen, choose] = useState(null);
-  if (error) return html`<${Failure} error=${missing ?? error} />`;
+  const kept = missing && html`<${KeptRuns} name=${name} beat=${beat} />`;
+  if (error) return html`<div class="stack"><${Failure} error=${missing ?? error} />${kept}</div>`;
   if (!data) return null;
   const zone = job?.timezone;
   return html`<div class="stack">
-    ${missing && html`<p>This job was deleted. You can bring back any of its versions, but not its runs.</p>`}
+    ${missing && (data[0]?.by === ITSELF ? html`<p>This job has succeeded and deleted itself.</p>${kept}`
+      : html`<p>This job was deleted. You can bring back any of its versions, but not its runs.</p>`)}
     <p class="small"><a href=${href(['activity'], { name, kind: 'run' })}>Who ran it, and who ended its runs</a></p>
     ${data.map((one, index) => html`<${Card} key=${one.at} title="${one.action[0].toUpperCase()}${one.action.slice(1)} by ${personOf(one.by)}" aside="${show(one.at, 'full', zone)}, ${relative(one.at)}">
       <div class="stack">
@@ -30,6 +36,15 @@ export function JobChanges({ job, name = job.name, missing, allows }) {
     <//>`)}
     ${chosen && html`<${BringBack} name=${name} version=${chosen} now=${data[0].job} zone=${zone} onClose=${() => choose(null)} />`}
   </div>`;
+}
+
+/** The runs of an ephemeral job stay for a while after it has deleted itself. */
+function KeptRuns({ name, beat }) {
+  const { data, error } = useLoad((signal) => get('executions', { job: name, limit: 5, output_size_limit: 0, last_line: true }, { signal }), [name, beat]);
+  if (error) return html`<${Failure} error=${error} />`;
+  return data?.length > 0 && html`<${Card} title="Last runs" flush aside=${html`<a href=${href(['runs'], { job: name })}>all runs</a>`}>
+    <${RunList} runs=${data} withJob=${false} />
+  <//>`;
 }
 
 /** `now`: the current definition, or null if the job is deleted. */

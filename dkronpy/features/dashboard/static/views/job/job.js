@@ -76,7 +76,7 @@ function JobPage({ name }) {
   }
   if (gone) {
     return html`<${Heading} title=${name} crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>`} />
-      <${JobChanges} name=${name} missing=${error} allows=${allows} />`;
+      <${JobChanges} name=${name} missing=${error} beat=${beat} allows=${allows} />`;
   }
   const title = job.displayname || name;
   const repeatable = allows('run') && startsHere(job) && job.status.endsWith('failed');
