@@ -80,7 +80,7 @@ function JobFacts({ job }) {
     ['Runs on', !elsewhere && targetWords(job.tags)],
     ['Overlap', !elsewhere && OVERLAPS[job.concurrency || 'allow']],
     ['Groups', job.concurrency_groups.length > 0 && html`<a href=${href(['groups'])}>${job.concurrency_groups.join(', ')}</a>`],
-    ['Retries', job.retries ? `${job.retries}, first after ${job.retry.initial}, on ${job.retry.on === 'any' ? 'any node' : 'the same node'}` : ''],
+    ['Retries', job.retries ? `${job.retries}, first after ${firstDelay(job.retry)}, on ${job.retry.on === 'any' ? 'any node' : 'the same node'}` : ''],
     ['Catch-up', !elsewhere && catchUpWords(job.catchup)],
     ['Late after', (elsewhere || job.grace !== '1m') && job.grace],
     ['Expected', job.expected !== '0s' && `at most ${job.expected}`],
@@ -94,6 +94,13 @@ function JobFacts({ job }) {
     ['Didn’t run', tally(job.missed_count, job.last_missed)],
   ]} />`;
 }
+
+const UNIT_SECONDS = { d: 86_400, h: 3600, m: 60, s: 1, ms: 1e-3, us: 1e-6, ns: 1e-9 };
+
+/** The length of a duration as the server writes it, such as 1m1.5s. */
+const secondsOf = (text) => [...text.matchAll(/([\d.]+)([a-z]+)/g)].reduce((sum, [, number, unit]) => sum + number * UNIT_SECONDS[unit], 0);
+
+const firstDelay = ({ initial, maximum }) => (secondsOf(maximum) < secondsOf(initial) ? maximum : initial);
 
 function catchUpWords({ policy, window }) {
   return policy === 'none' ? 'late runs don’t start' : `${policy === 'all' ? 'runs' : 'the newest run'} may start up to ${window} late`;
