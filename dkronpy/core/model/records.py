@@ -302,6 +302,8 @@ class BackfillProgress(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     since: TimeNs
     started: int = 0
     ended: TimeNs = 0
+    stopped: bool = False
+    """Whether the job has been a shadow meanwhile. The backfill then starts no more fires."""
 
 
 # ---- What a request with an Idempotency-Key has done.

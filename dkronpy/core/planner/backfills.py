@@ -177,7 +177,9 @@ def start_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         state = scheduler.state(name)
         progress = old_progress = backfill_progress(backfill, state)
         in_flight = sum(any(map(is_backfill_in_flight, run.executions.values())) for run in scheduler.runs.of_job(name))
-        total = 0 if backfill.cancelled or job.shadow else len(backfill.fires)
+        if job.shadow:
+            progress = replace(progress, stopped=True)
+        total = 0 if backfill.cancelled or progress.stopped else len(backfill.fires)
         while progress.started < total and in_flight < backfill.parallel and _can_start(scheduler, step, job):
             fire = backfill.fires[progress.started]
             if name in scheduler.dependents and _waits_for_dependents(scheduler, name, backfill, fire):

@@ -157,6 +157,29 @@ def test_a_backfill_ends_when_its_job_becomes_a_shadow() -> None:
     assert [record.state.may_have_run for record in done(world, "sync")] == [True]
 
 
+@pytest.mark.parametrize("changes_leader", [False, True])
+def test_a_backfill_does_not_resume_if_the_shadow_ends_before_its_run(changes_leader: bool) -> None:
+    world = Watched()
+    world.duration = HOUR
+    world.put(Job("sync", schedule="@manually"))
+    world.run(SECOND)
+    world.backfill("sync", wanted(world, 20))
+    for shadow in (True, False):
+        world.run(SECOND)
+        switch(world, "sync", shadow=shadow)
+    if changes_leader:
+        world.take_lead()
+    world.run(SECOND)
+    world.duration = SECOND
+    running = world.nodes["n1"].running
+    running.update(dict.fromkeys(running, world.now))
+    world.run(10 * SECOND)
+    assert len(done(world, "sync")) == 1
+    world.backfill("sync", wanted(world, 1))
+    world.run(10 * SECOND)
+    assert len(done(world, "sync")) == 2
+
+
 def test_a_node_that_a_new_leader_has_not_reached_yet_is_not_missing() -> None:
     world = Watched()
     world.take_lead()
