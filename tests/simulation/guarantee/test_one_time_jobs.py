@@ -125,6 +125,17 @@ def test_retries_keep_their_work_after_follow_ups(changes_leader: bool) -> None:
     assert world.to_delete == ["once"]
 
 
+def test_a_retry_keeps_its_work_if_the_job_was_disabled_before_the_follow_up() -> None:
+    world = OneTimeWorld(doing("first", ONCE))
+    world.fail_rate = 1
+    world.advance(3 * SECOND)
+    world.put(doing("first", replace(ONCE, disabled=True)))
+    world.put(doing("second", AGAIN))
+    world.fail_rate = 0
+    world.advance(25 * SECOND)
+    assert (world.sent, world.to_delete) == ([(1, "first"), (1, "second"), (2, "first")], ["once"])
+
+
 def test_a_queued_run_keeps_its_work_after_a_follow_up() -> None:
     world = OneTimeWorld(doing("first", replace(ONCE, tags={"role": "absent"}, wait_for_target=HOUR)))
     world.advance(3 * SECOND)

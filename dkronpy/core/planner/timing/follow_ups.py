@@ -27,9 +27,10 @@ def keep_earlier_work(state: JobState, runs: Iterable[Run], definitions: Sequenc
     for old, new in pairwise(definitions) if triggers else ():
         if old is None or new is None or not is_follow_up(old, new) or (schedule := readable_schedule(old)) is None:
             continue
+        enabled = replace(old, disabled=False)  # A run outlasts the disabling of its job, as on a standby cluster.
         for fire in triggers.keys() - {each.fire for each in kept}:
             work = EarlierWork(fire, old.executor, old.executor_config)
-            is_last_fire = next_fire(old, schedule, fire - 1) == fire and next_fire(old, schedule, fire) is None
+            is_last_fire = next_fire(enabled, schedule, fire - 1) == fire and not next_fire(enabled, schedule, fire)
             is_one_time = is_last_fire if triggers[fire] is Trigger.SCHEDULE else old.ephemeral
             if is_one_time and json_size([*kept, work]) <= MAX_PARENT_RUNS_BYTES:
                 kept.append(work)
