@@ -72,6 +72,8 @@ class Outside:
     """Seconds that the runs of a job take, if not one."""
     starts: list[tuple[str, int]] = field(default_factory=list)
     """Jobs and times."""
+    commands: list[str] = field(default_factory=list)
+    """The option `command` of each dispatch."""
     messages: list[Notification] = field(default_factory=list)
 
 
@@ -95,6 +97,7 @@ class Node:
     def send(self, message: ToNode) -> None:
         if isinstance(message, DispatchBatch):
             for order in message.orders:
+                self._outside.commands.append(order.config.get("command", ""))
                 asyncio.get_running_loop().call_soon(self._start, order.key)
         elif isinstance(message, ResultsStored):
             for key in message.keys:

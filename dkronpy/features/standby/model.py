@@ -218,6 +218,7 @@ def with_replicated_fields(state: JobState, source: JobState) -> JobState:
         purge=state.purge,
         kept=state.kept,
         leftovers=state.leftovers,
+        earlier_work=state.earlier_work,
     )
 
 

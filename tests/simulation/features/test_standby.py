@@ -14,11 +14,12 @@ import pytest
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.core.model.auth.roles import Role, RoleLevel
 from dkronpy.core.model.dependency import Dependency, Parent
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import Job, RetryPolicy
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.records import Backfill, BackfillPolicy, TriggerRecord
 from dkronpy.core.planner.backfills import backfill_progress
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
 from dkronpy.features.alerts.model.notification import Alarm
@@ -407,3 +408,28 @@ async def test_what_is_deleted_on_the_standby_is_gone_after_a_switch_and_back(af
                 {},
                 (),
             )
+
+
+@pytest.mark.parametrize("switches_first", [False, True])
+@on_virtual_clocks
+async def test_a_retry_on_the_standby_keeps_its_work_after_a_follow_up(switches_first: bool) -> None:
+    async def save(at: Region, command: str, minute: int) -> None:
+        schedule = f"@at {format_rfc3339(BEGIN + minute * MINUTE)}"
+        retry = RetryPolicy(initial=3 * MINUTE, maximum=3 * MINUTE)
+        await add(at, "call", schedule, executor_config={"command": command}, retries=1, retry=retry)
+
+    async with pair(outside := Outside(failing={"call"})) as (east, west):
+        await reach(0, 10)
+        await save(east, "first", 1)
+        await reach(1, 10)
+        outside.failing.clear()
+        if switches_first:
+            await west.promote()
+            await save(west, "second", 2)
+        else:
+            await save(east, "second", 2)
+            await reach(1, 20)
+            await west.promote()
+        await reach(5, 0)
+        assert outside.commands == ["first", "second", "first"]
+        assert [one.mirror.states["call"].value.earlier_work for one in (east, west)] == [(), ()]
