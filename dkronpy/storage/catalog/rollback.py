@@ -164,7 +164,7 @@ class StoreRollback:
             state = replace(state, spent=True)  # The job has succeeded and deleted itself.
         elif last_name in self._jobs and self._is_same_job(name, last_name):
             last = _renamed(last, reversals, Rename.state)
-            state = replace(state, met=last.met, spent=last.spent)
+            state = replace(state, met=last.met, spent=last.spent, earlier_work=last.earlier_work)
             if self._is_notable(name, last_name):
                 state = replace(state, **{field: getattr(last, field) for field in _ALERT_FIELDS})
             if state.backfill != last.backfill and (backfill := self._backfills.get(last_name)) is not None:

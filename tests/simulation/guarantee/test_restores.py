@@ -14,9 +14,10 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.core.model.dependency import Dependency, Parent
-from dkronpy.core.model.job import Catchup, Job
+from dkronpy.core.model.job import Catchup, Job, RetryPolicy
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.planner.state.rename import Rename
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, SECOND
 from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.store.contract import StoreError
@@ -84,6 +85,44 @@ async def work_without_leader(leaders: Leaders, users: Users, seconds: float) ->
     leaders.may_lead.set()
 
 
+async def restore(leaders: Leaders, snapshot: dict[str, Any], revision: int) -> None:
+    """Replace the store's content. No server leads afterwards."""
+    store = leaders.store
+    leaders.may_lead.clear()
+    leaders.kill_leader()
+    await asyncio.sleep(0.1)
+    store.cut()
+    store.data.entries, store.data.revision = snapshot, revision
+    await asyncio.sleep(1)
+    reloads = leaders.mirror.reload_count
+    store.connect()
+    await eventually(lambda: leaders.mirror.reload_count > reloads)
+
+
+@on_virtual_clocks
+async def test_a_retry_that_is_written_back_keeps_its_work() -> None:
+    rng = random.Random(1)
+    rng.random = lambda: 0.1  # type: ignore[method-assign]  # Every unreliable first attempt fails.
+    leaders = Leaders(rng)
+    leaders.node.unreliable = {"second"}
+
+    async def save(command: str, delay: int) -> None:
+        schedule = f"@at {format_rfc3339((time.time_ns() // SECOND + delay) * SECOND)}"
+        job = Job("call", schedule=schedule, executor="shell", executor_config={"command": command})
+        await leaders.catalog.jobs.put(replace(job, retries=1, retry=RetryPolicy(initial=40 * SECOND)), by="test")
+        await asyncio.sleep(10)
+
+    async with leaders.running():
+        await save("first", 2)
+        snapshot, revision = dict(leaders.store.data.entries), leaders.store.data.revision
+        await save("second", 2)
+        await save("third", 1000)
+        await restore(leaders, snapshot, revision)
+        leaders.may_lead.set()
+        await asyncio.sleep(60)
+    assert {command: len(starts) for command, starts in leaders.node.ledger.items()} == {"first": 1, "second": 2}
+
+
 @pytest.mark.parametrize("seed", seeds(10, full=1000))
 @on_virtual_clocks
 async def test_a_restore_loses_and_doubles_no_fire(seed: int) -> None:
@@ -107,15 +146,7 @@ async def test_a_restore_loses_and_doubles_no_fire(seed: int) -> None:
         await work()
         snapshot, revision = dict(store.data.entries), store.data.revision
         await work()
-        leaders.may_lead.clear()
-        leaders.kill_leader()
-        await asyncio.sleep(0.1)
-        store.cut()
-        store.data.entries, store.data.revision = snapshot, revision
-        await asyncio.sleep(1)
-        reloads = leaders.mirror.reload_count
-        store.connect()
-        await eventually(lambda: leaders.mirror.reload_count > reloads)
+        await restore(leaders, snapshot, revision)
         await users.work(rng.choice([0, 1]))
         leaders.may_lead.set()
         await users.work(3)
