@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from dkronpy.cluster.leader.retry import retry
 from dkronpy.core.model.job import Catchup, Concurrency, Job, RetryPolicy
+from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, MILLISECOND, SECOND
@@ -307,6 +308,7 @@ def test_a_step_that_stays_after_its_success_only_runs_again_on_request(is_queue
     world.advance(10 * SECOND)
     runs = [execution for key, execution in sorted(world.history.items()) if key[0] == "step"]
     assert [run.reason or run.state for run in runs] == ["success", "cancelled", "cancelled", "cancelled"]
+    assert set(map(explain_reason, runs[1:])) == {"the job is ephemeral, and has already succeeded"}
     assert world.to_delete == ["step"]  # The store refuses to delete a parent.
     world.trigger("first")
     world.advance(SECOND)

@@ -54,7 +54,7 @@ _BEHIND_TEXTS: Final[dict[str, str]] = {
 }
 _REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW})
 """The reasons for which an execution's `error` names nodes, and is appended to the explanation."""
-_SELF_EXPLAINING_REASONS: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
+_SELF_EXPLAINING_REASONS: Final = frozenset({Reason.CANCELLED, Reason.EXCLUDED, Reason.NO_TARGET})
 """For these reasons, a skipped execution's `error` is already the whole explanation."""
 _EXIT_CODE_TEXTS: Final = {126: "the command is not executable", 127: "the command was not found"}
 _DEFAULT_ADVICE: Final = "If its work can't wait, run it again for that time."
