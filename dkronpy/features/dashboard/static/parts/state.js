@@ -88,7 +88,7 @@ const REASONS = {
   too_many_targets: 'more matching nodes than one run can use',
   queue_full: 'the job’s queue was full',
   group_full: 'its concurrency groups were full',
-  cancelled: 'cancelled while it was waiting',
+  cancelled: 'cancelled before it started',
   deleted: 'the job was deleted while it was waiting',
   disabled: 'the job was disabled, not started yet or expired',
   no_report: 'it runs elsewhere, and no report came in time',
