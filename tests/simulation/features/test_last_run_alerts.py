@@ -201,3 +201,10 @@ def test_a_parent_no_longer_blocks_a_job_that_has_expired(expires_at: int, news:
     world.failing["often"] = ""
     world.run(3 * HOUR, tick=MINUTE)
     assert world.news("shop") == news
+
+
+def test_the_step_after_a_finished_ephemeral_step_has_had_its_last_run() -> None:
+    parents = Job("often", schedule="@every 5m"), Job("step", parent_job="often", ephemeral=True)
+    world = cluster(*parents, parent_job="step")
+    world.run(7 * MINUTE)
+    assert world.news() == ["call fails"]

@@ -34,7 +34,7 @@ class NextRuns:
 
     def after_parents(self, job: Job) -> TimeNs | None:
         """Return the earliest time at which the job's parents start it again, or None if they never will."""
-        if (dependency := job.dependency) is None:
+        if (dependency := job.dependency) is None or self._scheduler.is_finished_ephemeral(job.name):
             return None
         now = self._scheduler.now
         waiting = {run.job for run in self._scheduler.state(job.name).met}
