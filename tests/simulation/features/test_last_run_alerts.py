@@ -208,3 +208,37 @@ def test_the_step_after_a_finished_ephemeral_step_has_had_its_last_run() -> None
     world = cluster(*parents, parent_job="step")
     world.run(7 * MINUTE)
     assert world.news() == ["call fails"]
+
+
+@pytest.fixture(params=[{"ephemeral": True}, {"expires_at": START + 7 * MINUTE}], ids=["finished", "expired"])
+def runs_once(request) -> dict[str, Any]:
+    """The fields of a step that only follows its parent's run at 8:05."""
+    return request.param
+
+
+def chain(step: dict[str, Any], urgent: str) -> OnCall:
+    """Return a cluster at 8:08 with the chain `often`, `step`, `last`. The root fails from now on."""
+    world = OnCall()
+    world.job("often", fails=False)
+    for job in (Job("step", parent_job="often", **step), Job("last", parent_job="step")):
+        world.put(replace(job, notify=URGENT) if job.name == urgent else job)
+    world.run(8 * MINUTE)
+    world.failing["often"] = ""
+    return world
+
+
+@pytest.mark.parametrize("urgent", ["step", "last"])
+def test_nothing_is_blocked_through_a_step_that_runs_no_more(runs_once: dict[str, Any], urgent: str) -> None:
+    world = chain(runs_once, urgent)
+    world.run(5 * MINUTE)
+    world.failing.clear()
+    world.run(5 * MINUTE)
+    assert world.news() == ["often fails", "often works"]
+    assert not world.alerts.pending.open_jobs
+
+
+def test_a_manual_run_still_blocks_a_finished_ephemeral_step() -> None:
+    world = chain({"ephemeral": True}, "last")
+    world.trigger("often")
+    world.run(90 * SECOND)
+    assert world.news() == ["last fails, often fails"]

@@ -5,8 +5,8 @@ receivers that the ancestor lacks."""
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -15,7 +15,7 @@ from dkronpy.core.model.alert_state import RecipientKey, StagedNotificationLog
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind, Urgency
-from dkronpy.core.planner.chains import blocking_problem, find_broken_ancestors
+from dkronpy.core.planner.chains import blocking_problem, find_broken_ancestors, find_reachable
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.outages import is_awaiting_notification, is_covered, mark_relapse
@@ -54,11 +54,11 @@ def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
     # An outage of the job's own scheduled runs takes precedence once it is worth a notification.
     if old is not None and not (old.blocked_by or old.by_hand) and meets_threshold(job, old, now):
         return state
-    expiry = job.expires_at or math.inf  # after that, the job would not run anyway
     blockages = [
         _blocked_outage(name, cause, state, due)
         for name in sorted(_find_blockers(alerts, job))
-        if (cause := alerts.scheduler.state(name).outage) and state.status_group <= cause.noticed <= expiry
+        if (cause := alerts.scheduler.state(name).outage) and state.status_group <= cause.noticed
+        if name in _reachable_ancestors(alerts, job, cause)
     ]
     if not blockages:
         return state
@@ -74,6 +74,12 @@ def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
         if old.blocked_by and (new.by_hand or not old.by_hand):  # otherwise the new `due` causes a notification
             new = replace(new, due=old.due, by_hand=old.by_hand, relapse=old.relapse, continues=old.continues)
     return replace(state, outage=new, told=state.told or StagedNotificationLog())
+
+
+def _reachable_ancestors(alerts: AlertState, job: Job, cause: Outage) -> set[str]:
+    """Return the jobs whose runs could still have led to this one when an ancestor had the outage `cause`."""
+    step_of = partial(alerts.unfinished_job, time=cause.noticed, by_hand=cause.by_hand)
+    return find_reachable(job.name, lambda name: step.parents if (step := step_of(name)) else ())
 
 
 def _blocked_outage(name: str, cause: Outage, state: JobState, due: TimeNs) -> Outage:

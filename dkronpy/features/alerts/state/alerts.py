@@ -60,5 +60,10 @@ class AlertState:
             self._roles[name] = role
         self._teams = Teams(self._roles.values())
 
+    def unfinished_job(self, name: str, time: TimeNs, *, by_hand: bool = False) -> Job | None:
+        """Return the job unless it has expired, or is a finished ephemeral job, which only runs again `by_hand`."""
+        job = None if self.scheduler.is_finished_ephemeral(name) and not by_hand else self.scheduler.current(name)
+        return None if job is None or (job.expires_at or time) < time else job
+
     def team_of(self, name: str, job: Job | None) -> str:
         return self._teams.team_of(name, job)
