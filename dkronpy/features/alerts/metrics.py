@@ -23,7 +23,7 @@ from dkronpy.features.alerts.state.silences import find_active_silence
 from dkronpy.features.alerts.state.timing import meets_threshold
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.caches import ActiveSilences, SilenceCache
-from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.job_names import is_spent, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
 MAX_EXPORTED_JOBS: Final = 5_000
@@ -77,7 +77,7 @@ def job_health_gauges(
             # The leader only counts an outage as flapping when its notification is due. Without this call, each short
             # outage of a flapping job would be exported as a new failure until then.
             flapping = update_flapping(flapping, outage, now)
-            urgent = is_urgent(job, mirror.definitions.get, mirror.dependents)
+            urgent = is_urgent(job, lambda other: _unfinished_job(mirror, other, now), mirror.dependents)
             if urgent or not is_flap(flapping, outage, now):
                 broken.add_metric((name, level, outage.problem.value), max(now - outage.since, 0) / SECOND)
         if flapping is not None and flapping.is_active:
@@ -85,6 +85,11 @@ def job_health_gauges(
         if silence:
             silenced.add_metric((name, str(mirror.table(SILENCES)[silence].value.taken).lower()), 1)
     yield from (broken, flapping_gauge, silenced, _silenced_nodes(mirror, nodes, now))
+
+
+def _unfinished_job(mirror: Mirror, name: str, now: TimeNs) -> Job | None:
+    job = mirror.definitions.get(name)
+    return None if job is None or (job.expires_at or now) < now or is_spent(mirror, job) else job
 
 
 def _select_jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:

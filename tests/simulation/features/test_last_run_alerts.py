@@ -242,3 +242,10 @@ def test_a_manual_run_still_blocks_a_finished_ephemeral_step() -> None:
     world.trigger("often")
     world.run(90 * SECOND)
     assert world.news() == ["last fails, often fails"]
+
+
+@pytest.mark.parametrize("urgent", ["step", "last"])
+def test_a_step_that_runs_no_more_does_not_keep_its_parent_urgent(runs_once: dict[str, Any], urgent: str) -> None:
+    world = chain(runs_once, urgent)
+    world.run(5 * MINUTE)
+    assert [(one.name, one.urgent) for _, message in world.received for one in message.subjects] == [("often", False)]
