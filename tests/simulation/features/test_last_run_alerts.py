@@ -249,3 +249,17 @@ def test_a_step_that_runs_no_more_does_not_keep_its_parent_urgent(runs_once: dic
     world = chain(runs_once, urgent)
     world.run(5 * MINUTE)
     assert [(one.name, one.urgent) for _, message in world.received for one in message.subjects] == [("often", False)]
+
+
+@pytest.mark.parametrize("recovers", [False, True])
+def test_a_job_is_not_blocked_before_it_starts(recovers: bool) -> None:
+    world = OnCall()
+    world.job("daily", "24h")
+    world.put(Job("step", parent_job="daily", starts_at=START + HOUR, notify=URGENT))
+    world.trigger("daily")
+    world.run(5 * MINUTE)
+    if recovers:
+        world.failing.clear()
+        world.trigger("daily")
+    world.run(HOUR)
+    assert world.news() == ["daily fails", "daily works" if recovers else "step fails"]

@@ -48,7 +48,7 @@ def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
     """Return the job's state, with an outage if the job is blocked. `due` is the id of the notification batch."""
     now = alerts.scheduler.now
     state = alerts.scheduler.state(job.name)
-    if not job.parents:
+    if not job.parents or now < (job.starts_at or 0):
         return state
     old = state.outage if is_covered(state.outage, OutageKind.MISSED) else None
     # An outage of the job's own scheduled runs takes precedence once it is worth a notification.

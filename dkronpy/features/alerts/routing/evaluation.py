@@ -69,6 +69,7 @@ class JobEvaluation:
         else:
             self._forget_predecessor(self.state.outage)
             self._evaluate_outage(self.state.outage)
+        self._evaluate_at(self._job.starts_at if self._job.parents else None)  # It may be blocked from then on.
         trend = self._notify_trend(known.trend)
         new = NotificationLog(tuple(self._log.values()), trend, self._opened_as if self._log else "")
         stored_log = self.state.told
