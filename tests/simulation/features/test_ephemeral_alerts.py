@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from dkronpy.core.model.auth.roles import Role, RoleLevel
 from dkronpy.core.model.job import Catchup, Job
@@ -118,3 +119,25 @@ def test_those_who_wait_for_a_late_run_hear_if_it_was_the_last_and_never_starts(
     assert [execution.counts_as_missed for execution in world.history.values()] == [True]
     missed = [[("call", OutageKind.MISSED, False)]] if is_last_fire else []
     assert world.said("shop") == [[("call", OutageKind.LATE, False)], *missed]
+
+
+def overtake_long_run(world: Deleting, *, ephemeral: bool) -> None:
+    """Let a follow-up succeed while the job's earlier run takes too long. That run ends at the next tick."""
+    world.duration = 1000 * HOUR
+    world.add_call(expected=2 * MINUTE)
+    world.put(replace(world.store.jobs["call"], ephemeral=ephemeral))
+    world.run(5 * MINUTE)
+    world.duration = 0
+    world.put(replace(world.store.jobs["call"], schedule=f"@at {format_rfc3339(world.now + MINUTE)}"))
+    world.run(10 * MINUTE)
+    assert world.said("shop") == [[("call", OutageKind.LONG, False)]]
+    [key] = running = world.nodes["n1"].running
+    running[key] = world.now
+
+
+@pytest.mark.parametrize("ephemeral", [False, True])
+def test_the_success_of_a_long_run_is_a_recovery_although_a_newer_run_ended_first(ephemeral: bool) -> None:
+    world = Deleting()
+    overtake_long_run(world, ephemeral=ephemeral)
+    world.run(20 * MINUTE)
+    assert world.news("shop") == world.news("pager") == ["call fails", "call works"]

@@ -7,7 +7,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason
 from dkronpy.core.planner.chains import blocking_problem
@@ -84,7 +84,9 @@ class AlertObserver(PlanObserver):
             return after if newest else outages.reconcile_older_run(alerts, job.name, state, after)
         if state.overlaps:
             state = replace(state, overlaps=0)
-        if not (_ends_outage(alerts.scheduler, state, run, newest=newest) if is_rerun else newest):
+        # A run that takes too long keeps the outage open, even after a newer run has succeeded.
+        was_awaited = state.status is JobStatus.SUCCESS and state.outage is not None and state.outage.last == run.group
+        if not (_ends_outage(alerts.scheduler, state, run, newest=newest) if is_rerun else newest or was_awaited):
             return state
         if last is not None and last.result.success:
             anomaly = outages.describe_anomaly(job, last.previous_state, last.result)
