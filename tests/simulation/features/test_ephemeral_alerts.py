@@ -141,3 +141,12 @@ def test_the_success_of_a_long_run_is_a_recovery_although_a_newer_run_ended_firs
     overtake_long_run(world, ephemeral=ephemeral)
     world.run(20 * MINUTE)
     assert world.news("shop") == world.news("pager") == ["call fails", "call works"]
+
+
+def test_an_earlier_run_that_fails_just_before_the_deletion_is_reported(world: Deleting) -> None:
+    overtake_long_run(world, ephemeral=True)
+    world.failing["call"] = ""
+    world.finish()
+    assert world.news("shop") == ["call fails", "call failed and works"]
+    assert world.said("shop")[-1] == [("call", OutageKind.FAILED, True)]
+    assert world.said("pager")[-1] == [("call", OutageKind.FAILED, True)]

@@ -236,9 +236,9 @@ def record_failed_run(
 
 
 def reconcile_older_run(alerts: AlertState, job: str, before: JobState, after: JobState) -> JobState:
-    """Correct the state `after` the failure of a run that ended later than a newer run. If the newer run succeeded, the
-    outage ends at once, but users are still notified of the failure."""
-    works = before.status is JobStatus.SUCCESS and (before.outage is None or before.outage.ended > 0)
+    """Correct the state `after` the failure of a run that ended after a newer run's success: the outage ends at once,
+    but is still reported. A finished ephemeral job also ends an older outage, which its deletion would drop."""
+    works = before.status is JobStatus.SUCCESS and (before.outage is None or before.outage.ended > 0 or before.spent)
     return record_success(alerts, after, job) if works else after
 
 
