@@ -175,7 +175,7 @@ class Reason(StrEnum):
     GROUP_FULL = "group_full"
     """All slots in the job's concurrency groups are taken. Only waiting runs have this reason."""
     CANCELLED = "cancelled"
-    """The run was cancelled while it waited."""
+    """The run was cancelled before it started."""
     DELETED = "deleted"
     """The job was deleted while the run waited."""
     NO_REPORT = "no_report"
