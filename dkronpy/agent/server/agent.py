@@ -89,10 +89,10 @@ class ServerAgent(AgentWithMetrics):
         return self._server.add_limits(self._reachability.with_steady_status(self._gossip.members()))
 
     def leader(self) -> str | None:
-        return self._server.leader()
+        return self.settings.node_name if self.is_leader() else self._server.leader()
 
     def is_leader(self) -> bool:
-        return self._server.is_leader()
+        return self._server.appears_as_leader()
 
     def peers(self) -> Sequence[Peer]:
         return self._server.candidacy.peers()

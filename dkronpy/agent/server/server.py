@@ -230,6 +230,10 @@ class Server:
         """Whether this server leads and is ready to schedule jobs."""
         return self.candidacy.leadership.epoch > 0 and self._term is not None and self._term.leader is not None
 
+    def appears_as_leader(self) -> bool:
+        """Like `is_leader`, but also true while this server renames a job, so that clients see no change of leader."""
+        return self.is_leader() or (self.candidacy.leadership.epoch > 0 and bool(self._term and self._term.is_renaming))
+
     def faults(self) -> Faults:
         """Return what is wrong with this server, by component."""
         store = (self.replication and self.replication.fault()) or self.mirror.fault

@@ -19,6 +19,7 @@ from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.records import Epoch
+from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.util.tasks import start_critical_task
 
@@ -41,6 +42,8 @@ class LeaderTerm:
     def __post_init__(self) -> None:
         self.leader: Leader | None = None
         """The current leader, or None while the scheduler state is loading and after the term."""
+        self.is_renaming = False
+        """Whether the state is only loading because a job is being renamed."""
         self.clocks = NodeClocks()
         self._correction = ClockCorrection(self._resources, self._epoch)
         self._stopping = False
@@ -70,12 +73,14 @@ class LeaderTerm:
                 await self._lead()
         finally:
             self.leader = None
+            self.is_renaming = False
             asyncio.get_running_loop().call_later(_COLLECTION_DELAY_SECONDS, gc.collect)
             self._resources.metrics.stopped_leading()
 
     async def _lead(self) -> None:
         """Load the scheduler state, and lead until `stop` or until it has to be reloaded, as after a clock jump."""
         self.leader = leader = await take_over(self._resources, self._epoch, self._correction)
+        self.is_renaming = False
         if self._stopping:
             leader.stop()
         async with asyncio.TaskGroup() as group:
@@ -84,6 +89,7 @@ class LeaderTerm:
             sessions.cancel()
         if not self._stopping:
             self.leader = None
+            self.is_renaming = bool(self._resources.mirror.renames_in(RenameStage.REQUESTED))
             self._correction = ClockCorrection(self._resources, self._epoch, clock_set=leader.clock_set)
 
     async def _keep_sessions(self, sessions: NodeSessions) -> None:

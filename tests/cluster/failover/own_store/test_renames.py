@@ -1,9 +1,10 @@
-"""Real servers rename a job that fires every second and a job that is running, and the leader is killed."""
+"""Real servers rename jobs. The runs continue, also if the leader is killed, and the rename itself keeps the leader."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -45,3 +46,21 @@ def test_runs_continue_under_the_new_name(make_cluster: Callable[..., Cluster]) 
         assert_soon(lambda node=node: {run["id"] for run in node.executions("job=tick")} >= ids, 60, "it has all runs")
     (ended,) = server.call("GET", "/v1/jobs/slow/executions")
     assert (ended["state"], ended["output"].splitlines()[0]) == ("killed", "before")
+
+
+def test_the_leader_answers_as_the_leader_during_a_rename(make_cluster: Callable[..., Cluster]) -> None:
+    cluster = make_cluster(store=None, servers=1)
+    cluster.start()
+    cluster.add_jobs(1)
+    server = cluster.wait_for_leader()
+
+    def rename_often() -> None:
+        for number in range(10):
+            server.call("POST", f"/v1/jobs/job{number}/rename", {"name": f"job{number + 1}"})
+
+    with ThreadPoolExecutor(1) as pool:
+        renaming = pool.submit(rename_often)
+        while not renaming.done():
+            assert server.call("GET", "/v1/isleader") == "I am a leader"
+            assert server.call("GET", "/v1/leader")["Name"] == server.name
+        renaming.result()
