@@ -22,10 +22,10 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import Urgency
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
-from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
+from dkronpy.storage.catalog.chains import is_urgent_at, unfinished_job
 from dkronpy.storage.catalog.job_names import is_spent
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.util.time_slices import cooperatively
@@ -50,7 +50,8 @@ class PauseRoutes(ContextResource, tag="cluster"):
         reason = parse_field("reason", parse_note, body.get("reason"))
         pause = await self._catalog.controls.pause(reason=reason, by=author_of(request))
         jobs = (stored.value for stored in self._visibility_of(request).jobs.values())
-        urgent = sum(job.notify.level is Urgency.URGENT and _is_started_here(job) for job in jobs)
+        names = (job.name for job in jobs if job.notify.level is Urgency.URGENT and _is_started_here(job))
+        urgent = sum(unfinished_job(self._mirror, name, self._now()) is not None for name in names)
         return replace(describe_pause(pause), urgent_jobs=urgent or UNSET)
 
     @route("POST /v1/unpause", Permission.ADMIN, errors=[503, 507])
@@ -78,7 +79,7 @@ class PauseRoutes(ContextResource, tag="cluster"):
             due = None if schedule is None else exclusions.next_fire(job, schedule, max(pause.since, job.since))
             if fires := [fire for fire in (due, recorded.get(job.name)) if fire is not None and fire <= pause.until]:
                 last = schedule is not None and exclusions.next_fire(job, schedule, pause.until) is None
-                urgent = is_urgent(job, self._mirror.definitions.get, self._mirror.dependents)
+                urgent = is_urgent_at(self._mirror, job, min(fires))
                 skipped.append(SkippedJobSchema(job.name, format_rfc3339(min(fires)), urgent, last))
         return skipped
 

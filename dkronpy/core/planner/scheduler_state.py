@@ -65,7 +65,7 @@ class SchedulerState(JobDefinitions):
     ) -> None:
         """With `load_incrementally`, the state can't be used until the caller has exhausted the iterator `loading`.
         A `prepared` timeline must know of all changes of jobs up to the snapshot."""
-        super().__init__(snapshot.cursor, snapshot.states)
+        super().__init__(snapshot.cursor, snapshot.states, now)
         self.inbox = Inbox()
         self.observer = PlanObserver()
         self.hold = SchedulingHold()
@@ -73,8 +73,6 @@ class SchedulerState(JobDefinitions):
         """Enabled jobs that look disabled because another cluster schedules them. Their queued runs still start."""
         self.epoch = epoch
         self.rng = rng
-        self.now = now
-        """The time of the last plan. It stands still when the clock goes back a little."""
         self.planning_since = now
         """When this leader began to plan, or resumed after its last stall."""
         self.pause = snapshot.pause
@@ -355,11 +353,3 @@ class SchedulerState(JobDefinitions):
         return self.is_finished_ephemeral(name) and not any(
             run.succeeded or self.state(name).has_earlier_work(run.first.fire) for run in self.runs.of_job(name)
         )
-
-    def is_finished_ephemeral(self, name: str) -> bool:
-        """Return whether the job is ephemeral and has succeeded. While an edit waits, the name may already belong to a
-        new job, so the answer is no until the adoption."""
-        job = self.jobs.get(name)
-        if job is None or not job.ephemeral or name in self.edited or name in self.upcoming_edits:
-            return False
-        return self.state(name).spent

@@ -15,7 +15,6 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.outage import Urgency
-from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.state.patterns import is_flap, update_flapping
@@ -23,7 +22,8 @@ from dkronpy.features.alerts.state.silences import find_active_silence
 from dkronpy.features.alerts.state.timing import meets_threshold
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.caches import ActiveSilences, SilenceCache
-from dkronpy.storage.catalog.job_names import is_spent, state_of
+from dkronpy.storage.catalog.chains import is_urgent_at
+from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
 MAX_EXPORTED_JOBS: Final = 5_000
@@ -77,19 +77,13 @@ def job_health_gauges(
             # The leader only counts an outage as flapping when its notification is due. Without this call, each short
             # outage of a flapping job would be exported as a new failure until then.
             flapping = update_flapping(flapping, outage, now)
-            urgent = is_urgent(job, lambda other: _unfinished_job(mirror, other, now), mirror.dependents)
-            if urgent or not is_flap(flapping, outage, now):
+            if is_urgent_at(mirror, job, now) or not is_flap(flapping, outage, now):
                 broken.add_metric((name, level, outage.problem.value), max(now - outage.since, 0) / SECOND)
         if flapping is not None and flapping.is_active:
             flapping_gauge.add_metric((name, level), max(now - flapping.since, 0) / SECOND)
         if silence:
             silenced.add_metric((name, str(mirror.table(SILENCES)[silence].value.taken).lower()), 1)
     yield from (broken, flapping_gauge, silenced, _silenced_nodes(mirror, nodes, now))
-
-
-def _unfinished_job(mirror: Mirror, name: str, now: TimeNs) -> Job | None:
-    job = mirror.definitions.get(name)
-    return None if job is None or (job.expires_at or now) < now or is_spent(mirror, job) else job
 
 
 def _select_jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:

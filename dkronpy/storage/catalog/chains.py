@@ -5,10 +5,22 @@ from __future__ import annotations
 
 from dkronpy.core.model.dependency import find_ancestors
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.chains import active_dependency, blocking_problem, find_broken_ancestors
-from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.core.planner.chains import active_dependency, blocking_problem, find_broken_ancestors, is_urgent
+from dkronpy.core.values.units import TimeNs
+from dkronpy.storage.catalog.job_names import is_spent, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange
+
+
+def unfinished_job(mirror: Mirror, name: str, time: TimeNs, *, by_hand: bool = False) -> Job | None:
+    """Return the job unless it has expired, or is a finished ephemeral job, which only runs again `by_hand`."""
+    job = mirror.definitions.get(name)
+    return None if job is None or (job.expires_at or time) < time or (is_spent(mirror, job) and not by_hand) else job
+
+
+def is_urgent_at(mirror: Mirror, job: Job, time: TimeNs) -> bool:
+    """Return whether the job is urgent, or is needed by an urgent job that its parents can still start."""
+    return is_urgent(job, lambda name: unfinished_job(mirror, name, time), mirror.dependents)
 
 
 def find_blocking_ancestors(mirror: Mirror, job: Job) -> frozenset[str]:

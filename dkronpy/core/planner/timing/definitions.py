@@ -48,8 +48,10 @@ class JobBacklog(msgspec.Struct):
 class JobDefinitions:
     """The jobs as the leader schedules them. `cursor` and `states` already include the commit that is under way."""
 
-    def __init__(self, cursor: Cursor, states: Mapping[str, JobState]) -> None:
+    def __init__(self, cursor: Cursor, states: Mapping[str, JobState], now: TimeNs) -> None:
         self.cursor = cursor
+        self.now = now
+        """The time of the last plan. It stands still when the clock goes back a little."""
         self.zone = default_zone()
         """The zone of jobs that name none. If it changes, the schedules are out of date."""
         self.jobs: dict[str, Job] = {}
@@ -79,8 +81,22 @@ class JobDefinitions:
         """Return the definition that applies now, even if it still waits for its adoption."""
         return self.backlogs[name].edits[-1].job if self.has_unadopted_edit(name) else self.jobs.get(name)
 
+    def is_finished_ephemeral(self, name: str) -> bool:
+        """Return whether the job is ephemeral and has succeeded. While an edit waits, the name may already belong to a
+        new job, so the answer is no until the adoption."""
+        job = self.jobs.get(name)
+        if job is None or not job.ephemeral or name in self.edited or name in self.upcoming_edits:
+            return False
+        return self.state(name).spent
+
+    def unfinished_job(self, name: str, time: TimeNs, *, by_hand: bool = False) -> Job | None:
+        """Return the job unless it has expired, or is a finished ephemeral job, which only runs again `by_hand`."""
+        job = None if self.is_finished_ephemeral(name) and not by_hand else self.current(name)
+        return None if job is None or (job.expires_at or time) < time else job
+
     def is_urgent(self, job: Job) -> bool:
-        return is_urgent(job, self.current, self.dependents)
+        """Return whether the job is urgent, or is needed by an urgent job that its parents can still start."""
+        return is_urgent(job, lambda name: self.unfinished_job(name, self.now), self.dependents)
 
     def is_important(self, job: Job) -> bool:
         return job.priority > 0 or self.is_urgent(job)

@@ -78,7 +78,7 @@ def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
 
 def _reachable_ancestors(alerts: AlertState, job: Job, cause: Outage) -> set[str]:
     """Return the jobs whose runs could still have led to this one when an ancestor had the outage `cause`."""
-    step_of = partial(alerts.unfinished_job, time=cause.noticed, by_hand=cause.by_hand)
+    step_of = partial(alerts.scheduler.unfinished_job, time=cause.noticed, by_hand=cause.by_hand)
     return find_reachable(job.name, lambda name: step.parents if (step := step_of(name)) else ())
 
 

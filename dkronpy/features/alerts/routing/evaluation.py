@@ -46,7 +46,7 @@ class JobEvaluation:
         self._batch = batch
         self._job = job or Job(name)
         self._team = alerts.team_of(name, job)
-        self._urgent = alerts.is_urgent(self._job)
+        self._urgent = alerts.scheduler.is_urgent(self._job)
         self.state = alerts.scheduler.state(name) if known is None else with_blocked_outage(alerts, known, batch.id)
         self.next_evaluation: TimeNs | None = None
         self.watched = False

@@ -55,7 +55,7 @@ class AlertObserver(PlanObserver):
         if result.reason == Reason.PAUSED:
             return outages.record_pause_skip(alerts, state, job, result)
         is_overlap = result.reason in (Reason.OVERLAP, Reason.QUEUE_FULL)
-        if is_overlap and (alerts.is_urgent(job) or not _is_waiting_for_slot(alerts.scheduler, job, result)):
+        if is_overlap and (alerts.scheduler.is_urgent(job) or not _is_waiting_for_slot(alerts.scheduler, job, result)):
             return outages.record_overlap_skip(alerts, state, job, result)
         return state
 

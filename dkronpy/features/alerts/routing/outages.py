@@ -272,7 +272,7 @@ def record_displaced_run(
     """Return the job's state after a run was skipped or replaced, as the job's settings allow. That becomes an outage
     if it keeps happening. For an urgent job, it counts like a failure."""
     count = state.overlaps + result.count
-    urgent = result.trigger not in USER_TRIGGERS and alerts.is_urgent(job)
+    urgent = result.trigger not in USER_TRIGGERS and alerts.scheduler.is_urgent(job)
     outage = state.outage if is_covered(state.outage, OutageKind.MISSED) else None
     keeps_happening = count >= (job.notify.min_failures if urgent else DISPLACED_RUNS_THRESHOLD)
     if outage is not None and not keeps_happening and outage.count + result.count < job.notify.min_failures:
@@ -305,7 +305,7 @@ def record_pause_skip(alerts: AlertState, state: JobState, job: Job, result: Exe
         return state  # the fires ran outside this cluster
     if job.disabled or not job.is_in_period(result.fire) or scheduler.exclusions.find(job, result.fire) is not None:
         return state  # the fires would not have run anyway
-    matters = alerts.is_urgent(job) or result.is_planned or _is_last_fire(scheduler, job, result)
+    matters = alerts.scheduler.is_urgent(job) or result.is_planned or _is_last_fire(scheduler, job, result)
     return _record_skip(alerts, state, job, result, "all scheduling was paused") if matters else state
 
 

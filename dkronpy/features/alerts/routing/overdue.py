@@ -124,7 +124,7 @@ def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeN
         return None  # like the backfill or the rerun that it follows, it waits for its turn
     late = now - execution.fire
     may_queue = execution.reason in _QUEUED_REASONS and late <= job.grace + QUEUED_EXTRA_GRACE_NS
-    if late <= job.grace or (may_queue and not alerts.is_urgent(job)):
+    if late <= job.grace or (may_queue and not alerts.scheduler.is_urgent(job)):
         return None
     why = f": {execution.error}" if execution.error else ""
     return OutageKind.LATE, f"it should have started {format_whole_seconds(late)} ago{why}"

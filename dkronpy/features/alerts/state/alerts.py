@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import Outage
-from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.teams import Teams
 from dkronpy.core.values.units import DurationNs, TimeNs
@@ -60,15 +59,6 @@ class AlertState:
         else:
             self._roles[name] = role
         self._teams = Teams(self._roles.values())
-
-    def unfinished_job(self, name: str, time: TimeNs, *, by_hand: bool = False) -> Job | None:
-        """Return the job unless it has expired, or is a finished ephemeral job, which only runs again `by_hand`."""
-        job = None if self.scheduler.is_finished_ephemeral(name) and not by_hand else self.scheduler.current(name)
-        return None if job is None or (job.expires_at or time) < time else job
-
-    def is_urgent(self, job: Job) -> bool:
-        """Return whether the job is urgent, or is needed by an urgent job that its parents can still start."""
-        return is_urgent(job, lambda name: self.unfinished_job(name, self.scheduler.now), self.scheduler.dependents)
 
     def team_of(self, name: str, job: Job | None) -> str:
         return self._teams.team_of(name, job)

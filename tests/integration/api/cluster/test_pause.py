@@ -50,6 +50,16 @@ async def test_the_worst_losses_come_first(node: ApiNode, api: TestClient) -> No
     assert await unpaused(node, api) == {"paused": False}
 
 
+async def test_jobs_that_run_no_more_are_not_counted_as_urgent(node: ApiNode, api: TestClient) -> None:
+    await create(api, "parent")
+    await create(api, "expired", parent_job="parent", notify=URGENT, expires_at=format_rfc3339(SOON))
+    await create(api, "finished", parent_job="parent", notify=URGENT, ephemeral=True)
+    await node.state("finished", spent=True)
+    node.now = SOON + MINUTE
+    assert "urgent_jobs" not in await (await api.post("/v1/pause")).json()
+    assert [(one["job"], one["urgent"]) for one in (await unpaused(node, api))["skipped"]] == [("parent", False)]
+
+
 async def test_runs_that_no_schedule_shows(node: ApiNode, api: TestClient) -> None:
     await api.post("/v1/pause")
     for name, reason in (("triggered", Reason.PAUSED), ("cancelled", Reason.CANCELLED)):
