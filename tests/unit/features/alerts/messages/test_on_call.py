@@ -8,9 +8,11 @@ from typing import Any
 import pytest
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import DurationTrend, Flapping, NotificationReason, OutageKind
 from dkronpy.features.alerts.messages.writing import build_payload, write_message
 from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, URL, World, failed, notification
 
@@ -166,6 +168,20 @@ async def test_what_does_not_run_because_of_it() -> None:
     assert "- other failed on db1: no route to db9; publish waits for this\n" in await world.text(
         failed("extract"), failed("other")
     )
+
+
+@pytest.mark.parametrize(("by_hand", "waiting"), [(False, "load waits"), (True, "load, once and tidy wait")])
+async def test_jobs_that_run_no_more_do_not_wait(by_hand: bool, waiting: str) -> None:
+    world = await broken("extract")
+    world.job("load", parent_job="extract", expires_at=NOW + DAY)
+    world.job("expired", parent_job="extract", expires_at=NOW - DAY)
+    world.job("publish", parent_job="expired")
+    world.job("once", parent_job="extract", ephemeral=True)
+    world.job("tidy", parent_job="once")
+    world.mirror.states["once"] = Versioned(JobState(spent=True, adopted=NOW - 30 * DAY), 1)
+    about = failed("extract", noticed=NOW, by_hand=by_hand)
+    world.state(about)
+    assert f"\n{waiting} for this" in await world.text(about)
 
 
 async def test_a_store_that_is_away_only_costs_the_link() -> None:
