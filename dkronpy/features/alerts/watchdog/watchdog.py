@@ -71,7 +71,8 @@ class Watchdog:
         """The other nodes' faults, and whether the cluster is behind, including faults that are not alarms yet."""
         self._impaired_nodes: set[str] = set()
         """The nodes that had a fault at the last check, such as a full disk, that makes all starts fail."""
-        self._epoch = 0
+        self._checked_term: tuple[str | None, int] = (None, 0)
+        """The leader and the epoch that the overdue fires belong to."""
         self._commit = 0
         self._last_commit_seen = 0.0
         """The monotonic time at which this server saw the leader's newest commit."""
@@ -107,14 +108,19 @@ class Watchdog:
         if cursor is not None and cursor.value.commit != self._commit:
             self._commit = cursor.value.commit
             self._last_commit_seen = time.monotonic()
-        epoch = 0 if host.mirror.epoch is None else host.mirror.epoch.value.epoch
+        term = self._current_term()
         cannot_schedule = host.leader() is None or host.mirror.fault is not None or host.is_scheduling_held()
-        # A new epoch means a new leader, which is only judged by the fires that are due from now on.
-        if epoch != self._epoch or host.is_leader() or cannot_schedule:
-            self._epoch = epoch
+        # A new leader is only judged by the fires that are due from now on.
+        if term != self._checked_term or host.is_leader() or cannot_schedule:
+            self._checked_term = term
             self._fires.restart()
         else:
             await self._fires.check()
+
+    def _current_term(self) -> tuple[str | None, int]:
+        """Return the leader and the epoch. A new leader is known by name before it has stored its epoch."""
+        epoch = self._host.mirror.epoch
+        return self._host.leader(), 0 if epoch is None else epoch.value.epoch
 
     async def _reconcile_alarms(self) -> None:
         faults = self._node_faults()
@@ -192,7 +198,8 @@ class Watchdog:
         """Return, by job, the time of a fire that the leader should have handled long ago."""
         lead = self._host.metrics.leader_view
         if lead is None:
-            return self._fires.overdue
+            # The leader may have changed since the last check.
+            return self._fires.overdue if self._checked_term == self._current_term() else {}
         head = lead.scheduler.timeline.peek()
         return {head[1]: head[0]} if head is not None and lead.lag_seconds * SECOND > MAX_DECISION_DELAY_NS else {}
 

@@ -25,7 +25,7 @@ class World:
     def __init__(self, folder: Path) -> None:
         self.leader: str | None = "s1"
         self.faults: dict[str, list[str]] = {"leader": []}
-        self.mirror = SimpleNamespace(fault=None)
+        self.mirror = SimpleNamespace(fault=None, cursor=None, epoch=None)
         self.held = False
         self.head = (NOW + SECOND, "backup")
         self.lead: Any = SimpleNamespace(
@@ -117,8 +117,27 @@ def test_fires_that_wait_because_the_cluster_is_behind_raise_no_second_alarm(wor
     assert world.watchdog._undecided_fires() == {}
 
 
-def test_a_follower_names_a_leader_that_decides_nothing(world: World) -> None:
+async def follow_stuck_leader(world: World) -> None:
+    """Let s2 lead, and ignore a fire of the job `backup`."""
     world.leader, world.metrics.leader_view = "s2", None
+    world.mirror.epoch = Versioned(SimpleNamespace(epoch=1), 1)
+    await world.watchdog._check_fires()
     world.watchdog._last_commit_seen = time.monotonic() - LEADER_IDLE_SECONDS - 1
     world.watchdog._fires.overdue = {"backup": NOW}
+
+
+async def test_a_follower_names_a_leader_that_decides_nothing(world: World) -> None:
+    await follow_stuck_leader(world)
     assert re.match(r"s2 leads.*backup", world.standstill)
+
+
+@pytest.mark.parametrize(("leader", "epoch"), [("s3", 1), ("s3", 2), ("s2", 2)])
+async def test_a_new_leader_is_not_blamed_for_earlier_fires(world: World, leader: str, epoch: int) -> None:
+    await follow_stuck_leader(world)
+    world.leader = leader
+    world.mirror.epoch = Versioned(SimpleNamespace(epoch=epoch), epoch)
+    assert world.standstill == ""
+    world.watchdog._last_commit_seen = time.monotonic()
+    assert world.watchdog._undecided_fires() == {}
+    await world.watchdog._check_fires()
+    assert world.watchdog._overdue_fires() == {}
