@@ -33,6 +33,7 @@ from dkronpy.core.values.fields import build_validator
 from dkronpy.executors import found
 from dkronpy.runner.invocation import strip_own_settings
 from dkronpy.runner.protocol import RunnerError
+from tests.support.faults.wall_clock import wait_for_own_clock
 
 ROOT = Path(__file__).resolve().parents[2]
 _IMPORTED = (
@@ -198,6 +199,7 @@ def _run(connection: socket.socket) -> None:
         _enter(space)
     os.environ.clear()
     os.environ.update(environment)
+    wait_for_own_clock()
     sys.path[1:1] = filter(None, environment.get("PYTHONPATH", "").split(os.pathsep))
     sys.argv[1:] = module[1:]
     setproctitle(" ".join(["python", "-m", *module]))

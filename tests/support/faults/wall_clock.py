@@ -3,7 +3,10 @@ affected."""
 
 from __future__ import annotations
 
+import ctypes
 import os
+import select
+import time
 from pathlib import Path
 
 LIBRARY = Path(__file__).resolve().parents[3] / ".cache" / "system" / "libfaketimeMT.so.1"
@@ -34,3 +37,22 @@ class WallClock:
         new = self._file.with_suffix(".new")
         new.write_text(f"{ahead:+.0f}\n")
         os.replace(new, self._file)
+
+
+def wait_for_own_clock() -> None:
+    """Wait until a forked process has the clock that its environment names, if any.
+
+    A fork inherits libfaketime's cache, so it may begin with the clock of an earlier test."""
+    file = os.environ.get("FAKETIME_TIMESTAMP_FILE")
+    deadline = time.monotonic() + 30
+    while file and abs(_seconds_ahead() - float(Path(file).read_text())) > 0.5:
+        assert time.monotonic() < deadline, f"libfaketime ignores {file}"
+        select.select([], [], [], 0.03)  # time.sleep fails under libfaketime
+
+
+def _seconds_ahead() -> float:
+    """Return how far this process's clock is ahead. A direct call into libc bypasses libfaketime."""
+    real = (ctypes.c_long * 2)()
+    ctypes.CDLL("libc.so.6").clock_gettime(time.CLOCK_REALTIME, real)
+    seconds, nanoseconds = real
+    return time.time() - seconds - nanoseconds / 1e9
