@@ -1,4 +1,4 @@
-"""The forked processes that tests start don't inherit anything from earlier tests."""
+"""A forked process doesn't keep the fake clock of an earlier test."""
 
 from __future__ import annotations
 

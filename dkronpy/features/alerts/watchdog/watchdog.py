@@ -118,7 +118,7 @@ class Watchdog:
             await self._fires.check()
 
     def _current_term(self) -> tuple[str | None, int]:
-        """Return the leader and the epoch. A new leader is known by name before it has stored its epoch."""
+        """Return the leader, if this server knows one, and the stored epoch."""
         epoch = self._host.mirror.epoch
         return self._host.leader(), 0 if epoch is None else epoch.value.epoch
 
