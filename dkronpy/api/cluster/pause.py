@@ -51,7 +51,8 @@ class PauseRoutes(ContextResource, tag="cluster"):
         pause = await self._catalog.controls.pause(reason=reason, by=author_of(request))
         jobs = (stored.value for stored in self._visibility_of(request).jobs.values())
         names = (job.name for job in jobs if job.notify.level is Urgency.URGENT and _is_started_here(job))
-        urgent = sum(unfinished_job(self._mirror, name, self._now()) is not None for name in names)
+        now = self._now()
+        urgent = sum(unfinished_job(self._mirror, name, now) is not None for name in names)
         return replace(describe_pause(pause), urgent_jobs=urgent or UNSET)
 
     @route("POST /v1/unpause", Permission.ADMIN, errors=[503, 507])

@@ -314,7 +314,10 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     def is_in_period(self, time: TimeNs) -> bool:
         """Return whether a time lies between the job's `starts_at` and `expires_at`."""
         has_begun = self.starts_at is None or time >= self.starts_at
-        return has_begun and (self.expires_at is None or time <= self.expires_at)
+        return has_begun and not self.has_expired(time)
+
+    def has_expired(self, time: TimeNs) -> bool:
+        return self.expires_at is not None and time > self.expires_at
 
     def to_document(self, before: Job | None = None) -> dict[str, Any]:
         """Return the definition without secret options, but mark the secrets that differ from those in `before`."""

@@ -15,7 +15,7 @@ from dkronpy.storage.catalog.tables import RecordChange
 def unfinished_job(mirror: Mirror, name: str, time: TimeNs, *, by_hand: bool = False) -> Job | None:
     """Return the job unless it has expired, or is a finished ephemeral job, which only runs again `by_hand`."""
     job = mirror.definitions.get(name)
-    return None if job is None or (job.expires_at or time) < time or (is_spent(mirror, job) and not by_hand) else job
+    return None if job is None or job.has_expired(time) or (is_spent(mirror, job) and not by_hand) else job
 
 
 def is_urgent_at(mirror: Mirror, job: Job, time: TimeNs) -> bool:

@@ -92,7 +92,7 @@ class JobDefinitions:
     def unfinished_job(self, name: str, time: TimeNs, *, by_hand: bool = False) -> Job | None:
         """Return the job unless it has expired, or is a finished ephemeral job, which only runs again `by_hand`."""
         job = None if self.is_finished_ephemeral(name) and not by_hand else self.current(name)
-        return None if job is None or (job.expires_at or time) < time else job
+        return None if job is None or job.has_expired(time) else job
 
     def is_urgent(self, job: Job) -> bool:
         """Return whether the job is urgent, or is needed by an urgent job that its parents can still start."""

@@ -99,7 +99,7 @@ def next_fire(job: Job, schedule: Schedule, after: TimeNs) -> TimeNs | None:
     if job.starts_at is not None and after < job.starts_at:
         after = job.starts_at - 1
     fire = cached_next_fire(schedule, after)
-    if fire is None or (job.expires_at is not None and fire > job.expires_at):
+    if fire is None or job.has_expired(fire):
         return None
     return fire
 
