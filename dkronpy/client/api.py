@@ -104,11 +104,15 @@ class Client:
         job, headers, _ = self._http.request("GET", _job_path(name))
         return job, headers.get("ETag", "")
 
-    def put_job(self, job: Mapping[str, Any], *, etag: str = "", create: bool = False) -> shapes.Job:
+    def put_job(
+        self, job: Mapping[str, Any], *, etag: str = "", create: bool = False, verbatim: bool = False
+    ) -> shapes.Job:
         """Create or replace a job. With `etag`, raise `Conflict` if the job has changed since it was read; with
-        `create`, if it already exists."""
-        headers = {**({"If-Match": etag} if etag else {}), **({"If-None-Match": "*"} if create else {})}
-        return self._request("PUT", _job_path(str(job["name"])), body=job, headers=headers)
+        `create`, if it already exists. With `verbatim`, decimal numbers keep their spelling, as in `apply`."""
+        conditions = {**({"If-Match": etag} if etag else {}), **({"If-None-Match": "*"} if create else {})}
+        headers = {"Content-Type": "application/json", **conditions}
+        body = encoded(job) if verbatim else job
+        return self._request("PUT", _job_path(str(job["name"])), body=body, headers=headers)
 
     def delete_job(self, name: str) -> shapes.Job:
         return self._request("DELETE", _job_path(name))

@@ -1,4 +1,4 @@
-"""Encodes job definitions that were read from files as JSON, for `Client.apply` and `Client.what_if`."""
+"""Encodes job definitions that were read from files as JSON."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ from typing import Final
 
 import yaml
 
-from dkronpy.util.files.documents import INVISIBLE_CHARS, SCALAR_RESOLVERS
+from dkronpy.util.files.documents import INVISIBLE_CHARS, SCALAR_RESOLVERS, VerbatimFloat
 
 _Dumper: Final[type[yaml.SafeDumper]] = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
@@ -44,8 +44,13 @@ def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=style)
 
 
+def _represent_number(dumper: yaml.SafeDumper, number: VerbatimFloat) -> yaml.Node:
+    return dumper.represent_scalar("tag:yaml.org,2002:float", str(number))
+
+
 for _dumper in (_BlockDumper, _ScriptDumper):
     _dumper.add_representer(str, _represent_text)
+    _dumper.add_representer(VerbatimFloat, _represent_number)
     _dumper.add_multi_representer(StrEnum, lambda dumper, choice: _represent_text(dumper, choice.value))
     # The dumper must quote every text that dkronpy's YAML reader would take for another type, such as a number.
     for _kind, _pattern, _first in SCALAR_RESOLVERS:

@@ -155,7 +155,7 @@ def _print_change(context: CommandContext, job: Job, change: Applied) -> None:
 
 def _parse_job(name: str, text: str) -> dict[str, Any]:
     """Return the job in the user's text, with the script that it names. Raises InvalidJobError."""
-    from dkronpy.util.files.documents import floats_to_text, parse_single_document
+    from dkronpy.util.files.documents import parse_single_document
 
     try:
         job = parse_single_document(text)
@@ -165,7 +165,7 @@ def _parse_job(name: str, text: str) -> dict[str, Any]:
         raise InvalidJobError([("", "must be the fields of the job, each with a name and a value")])
     _require_name(job, name)
     try:
-        return embed_script(floats_to_text(job), "")
+        return embed_script(job, "")
     except UsageError as error:
         raise InvalidJobError([("", str(error))]) from error
 
@@ -181,7 +181,7 @@ def _write_job(context: CommandContext, job: dict[str, Any], etag: str) -> Appli
     if "problem" in change:
         raise InvalidJobError([("", change["problem"])])
     if change["action"] != "unchanged":
-        context.client.put_job(job, etag=etag)
+        context.client.put_job(job, etag=etag, verbatim=True)
     return change
 
 

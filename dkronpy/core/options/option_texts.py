@@ -9,6 +9,7 @@ import functools
 import re
 import shlex
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any, Final, cast
 
 import msgspec
@@ -119,7 +120,17 @@ def _convert_status_codes(value: Any) -> Any:
 
 def _convert_body(value: Any) -> Any:
     """Write an object or a list as JSON."""
-    return msgspec.json.encode(value, enc_hook=float).decode() if isinstance(value, (dict, list)) else value
+    return msgspec.json.encode(value, enc_hook=_encode_number).decode() if isinstance(value, (dict, list)) else value
+
+
+def _encode_number(number: float) -> float | msgspec.Raw:
+    """Return a decimal number as a float, unless that would lose digits. `str(number)` is the text that was written."""
+    from decimal import Decimal, InvalidOperation  # It would cost every agent memory.
+
+    with suppress(InvalidOperation):  # The exponent is too large even for a Decimal.
+        if (exact := Decimal(str(number))).is_finite() and exact != Decimal(repr(float(number))):
+            return msgspec.Raw(str(exact).encode())
+    return float(number)
 
 
 def _convert_text(value: Any) -> Any:

@@ -91,6 +91,24 @@ def test_a_change_is_written_and_shown(dkron: Dkron, server: FakeServer, tmp_pat
     assert not [*tmp_path.iterdir()]
 
 
+def test_decimal_numbers_stay_numbers_and_keep_their_spelling(
+    dkron: Dkron, server: FakeServer, editing: Editing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def put(request: Any) -> Any:
+        server.on("GET", "/v1/jobs/a", Answer(make_job("a", owner="ann"), headers={"ETag": '"2"'}))
+        return make_job("a") if request.headers["If-Match"] == '"2"' else problem(412, "the job has changed")
+
+    server.on("GET", "/v1/jobs/a/changes", [])
+    server.on("PUT", "/v1/jobs/a", put)
+    monkeypatch.setattr(server, "decode_body", lambda raw, _: raw)
+    editing(lambda _: YAML + "  body: {amount: 19.90}\ntags: {version: 1.10}\n", below_remarks)
+
+    assert dkron("job", "edit", "a").code == 0
+    before_conflict, merged = (request.body.decode() for request in server.seen("PUT"))
+    assert mentions(before_conflict, '{"amount":19.90}…{"version":1.10}')
+    assert mentions(merged, '{"amount":19.90}…{"version":1.10}…"owner":"ann"')
+
+
 def test_a_job_can_be_named_as_in_dsari(dkron: Dkron, server: FakeServer, editing: Editing) -> None:
     server.on("GET", "/v1/jobs/Job%20A", Answer(make_job("a"), headers={"ETag": '"1"'}))
     editing(replacing("10s", "20s"))

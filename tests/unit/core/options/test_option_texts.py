@@ -58,6 +58,15 @@ def test_options_of_the_executor_http() -> None:
     assert (config["expectCode"], config["body"]) == ("204", '{"a":[1.5]}')
 
 
+@pytest.mark.parametrize(
+    ("written", "sent"),
+    [("12345678901234567890.12",) * 2, (".12345678901234567891", "0.12345678901234567891"), ("1e999", "1E+999")],
+)
+def test_a_number_in_a_body_keeps_digits_that_a_float_would_lose(written: str, sent: str) -> None:
+    config = job(f"executor_config: {{method: POST, url: http://h/, body: [{written}]}}", "http").executor_config
+    assert config["body"] == f"[{sent}]"
+
+
 def test_headers_as_lines() -> None:
     found = job("executor_config: {method: GET, url: http://h, headers: 'A: 1\n\n  B: x, y'}", "http")
     assert found.executor_config["headers"] == '["A: 1","B: x, y"]'
