@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, OutageKind, Urgency
+from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, Outage, OutageKind, Urgency
 
-_ProblemLookup = Callable[[str], OutageKind | None]
 JobLookup = Callable[[str], Job | None]
 
 
@@ -50,9 +49,16 @@ def blocking_problem(state: JobState | None, *, include_slow: bool = False) -> O
     return next((problem for problem in (outage.newest, outage.problem) if problem in blocking), None)
 
 
-def find_broken_ancestors(job: Job, job_of: JobLookup, problem_of: _ProblemLookup) -> frozenset[str]:
+def find_broken_ancestors(
+    job: Job,
+    job_of: JobLookup,
+    state_of: Callable[[str], JobState],
+    is_spent: Callable[[Job], bool],
+    *,
+    include_slow: bool = False,
+) -> frozenset[str]:
     """Return the broken ancestors that keep a job from running. A parent doesn't count if the job runs on its failure,
-    or if another, working parent is enough."""
+    or if another, working parent is enough. Nor does an ancestor whose success would not have led to the job."""
     cache: dict[str, frozenset[str]] = {}
 
     def blockers_of(job: Job) -> frozenset[str]:
@@ -69,11 +75,26 @@ def find_broken_ancestors(job: Job, job_of: JobLookup, problem_of: _ProblemLooku
         definition = job_of(parent.job)
         if definition is None or parent.on is ParentOutcome.FAILURE:
             return frozenset()
-        problem = problem_of(parent.job)
+        problem = blocking_problem(state_of(parent.job), include_slow=include_slow)
         blocks = problem is not None and (problem is not OutageKind.FAILED or parent.on is ParentOutcome.SUCCESS)
         return blockers_of(definition) | ({parent.job} if blocks else set())
 
-    return blockers_of(job)
+    blockers = blockers_of(job)
+    steps = [*filter(None, map(job_of, cache))]
+    if not any(step.ephemeral or step.expires_at for step in steps):
+        return blockers  # This saves a search for each blocker.
+    outages = {name: outage for name in blockers if (outage := state_of(name).outage)}
+    return frozenset(name for name in outages if name in _find_reachable_ancestors(job, steps, outages[name], is_spent))
+
+
+def _find_reachable_ancestors(
+    job: Job, steps: Iterable[Job], cause: Outage, is_spent: Callable[[Job], bool]
+) -> set[str]:
+    """Return the jobs whose runs could still have led to this one when an ancestor had the outage `cause`. Expired jobs
+    don't run, and finished ephemeral ones only run again by hand."""
+    unexpired = (step for step in steps if not step.has_expired(cause.noticed))
+    parents = {step.name: step.parents for step in unexpired if cause.by_hand or not is_spent(step)}
+    return find_reachable(job.name, lambda name: parents.get(name, ()))
 
 
 def is_urgent(job: Job, job_of: JobLookup, dependents: Mapping[str, Collection[str]]) -> bool:

@@ -3,8 +3,11 @@ instead of on a schedule. All data comes from the mirror, the server's in-memory
 
 from __future__ import annotations
 
+from functools import partial
+
 from dkronpy.core.model.dependency import find_ancestors
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.planner.chains import active_dependency, blocking_problem, find_broken_ancestors, is_urgent
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import is_spent, state_of
@@ -12,10 +15,10 @@ from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange
 
 
-def unfinished_job(mirror: Mirror, name: str, time: TimeNs, *, by_hand: bool = False) -> Job | None:
-    """Return the job unless it has expired, or is a finished ephemeral job, which only runs again `by_hand`."""
+def unfinished_job(mirror: Mirror, name: str, time: TimeNs) -> Job | None:
+    """Return the job unless it has expired, or is a finished ephemeral job."""
     job = mirror.definitions.get(name)
-    return None if job is None or job.has_expired(time) or (is_spent(mirror, job) and not by_hand) else job
+    return None if job is None or job.has_expired(time) or is_spent(mirror, job) else job
 
 
 def is_urgent_at(mirror: Mirror, job: Job, time: TimeNs) -> bool:
@@ -27,7 +30,7 @@ def find_blocking_ancestors(mirror: Mirror, job: Job) -> frozenset[str]:
     """Return the failing ancestors that keep a job from running."""
     if not mirror.outages or not job.parents:
         return frozenset()
-    return find_broken_ancestors(job, mirror.definitions.get, lambda name: blocking_problem(state_of(mirror, name)))
+    return find_broken_ancestors(job, mirror.definitions.get, partial(state_of, mirror), partial(is_spent, mirror))
 
 
 def descendants(mirror: Mirror, name: str) -> list[str]:
@@ -42,9 +45,21 @@ def find_affected_descendants(mirror: Mirror, change: RecordChange) -> list[str]
     if change.name not in mirror.dependents:
         return []
     match change.kind:
-        case "states" if blocking_problem(change.old) is not blocking_problem(change.new):
+        case "states" if _relevant_state(change.old) != _relevant_state(change.new):
             return descendants(mirror, change.name)
-        case "jobs" if change.old and change.new and active_dependency(change.old) != active_dependency(change.new):
+        case "jobs" if change.old and change.new and _relevant_fields(change.old) != _relevant_fields(change.new):
             return descendants(mirror, change.name)
         case _:
             return []
+
+
+def _relevant_state(state: JobState | None) -> tuple[object, ...]:
+    """Return the parts of a job's state that decide whether its descendants are blocked."""
+    problem = blocking_problem(state)
+    outage = state.outage if state and problem else None
+    return problem, outage and (outage.noticed, outage.by_hand), state is not None and state.spent
+
+
+def _relevant_fields(job: Job) -> tuple[object, ...]:
+    """Return the parts of a job's definition that decide whether its descendants are blocked."""
+    return active_dependency(job), job.expires_at, job.ephemeral

@@ -89,14 +89,14 @@ class JobDefinitions:
             return False
         return self.state(name).spent
 
-    def unfinished_job(self, name: str, time: TimeNs, *, by_hand: bool = False) -> Job | None:
-        """Return the job unless it has expired, or is a finished ephemeral job, which only runs again `by_hand`."""
-        job = None if self.is_finished_ephemeral(name) and not by_hand else self.current(name)
-        return None if job is None or job.has_expired(time) else job
+    def _unfinished_job(self, name: str) -> Job | None:
+        """Return the job unless it has expired, or is a finished ephemeral job."""
+        job = None if self.is_finished_ephemeral(name) else self.current(name)
+        return None if job is None or job.has_expired(self.now) else job
 
     def is_urgent(self, job: Job) -> bool:
         """Return whether the job is urgent, or is needed by an urgent job that its parents can still start."""
-        return is_urgent(job, lambda name: self.unfinished_job(name, self.now), self.dependents)
+        return is_urgent(job, self._unfinished_job, self.dependents)
 
     def is_important(self, job: Job) -> bool:
         return job.priority > 0 or self.is_urgent(job)

@@ -22,7 +22,6 @@ from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_error_line
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_execution_id
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR, describe_signal
-from dkronpy.core.planner.chains import find_reachable
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
@@ -32,7 +31,7 @@ from dkronpy.features.alerts.messages.facts import JobChange, LastSuccess, Messa
 from dkronpy.features.alerts.messages.message import last_lines
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.store.caches import SilenceCache
-from dkronpy.storage.catalog.chains import descendants, find_blocking_ancestors, unfinished_job
+from dkronpy.storage.catalog.chains import descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 from dkronpy.storage.store.contract import StoreError
@@ -95,7 +94,7 @@ class FactGatherer:
         return replace(
             _with_attempts(facts, [run for run in runs if run.group == group]),
             last_success=None if state is None else _success_before(state.value, outage),
-            blocked_jobs=() if outage.ended else _find_blocked_jobs(job.name, outage, self.mirror),
+            blocked_jobs=() if outage.ended else _find_blocked_jobs(job.name, self.mirror),
         )
 
     async def _with_run(self, facts: SubjectFacts) -> SubjectFacts:
@@ -168,13 +167,10 @@ class FactGatherer:
         return replace(facts, changes=tuple(changes))
 
 
-def _find_blocked_jobs(name: str, outage: Outage, mirror: Mirror) -> tuple[str, ...]:
+def _find_blocked_jobs(name: str, mirror: Mirror) -> tuple[str, ...]:
     """Return the dependent jobs that would run if the job `name` worked, direct children first."""
-    step_of = partial(unfinished_job, mirror, time=outage.noticed, by_hand=outage.by_hand)
-    steps = find_reachable(name, lambda parent: [*filter(step_of, mirror.dependents.get(parent, ()))])
-    dependents = (mirror.definitions[child] for child in descendants(mirror, name) if child in steps)
-    enabled = (job for job in dependents if not (job.disabled or job.shadow))
-    return tuple(job.name for job in enabled if name in find_blocking_ancestors(mirror, job))
+    dependents = filter(None, map(mirror.definitions.get, descendants(mirror, name)))
+    return tuple(job.name for job in dependents if name in find_blocking_ancestors(mirror, job))
 
 
 def _with_next_run(facts: SubjectFacts, exclusions: Exclusions, now: TimeNs) -> SubjectFacts:

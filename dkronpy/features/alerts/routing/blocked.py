@@ -6,7 +6,6 @@ receivers that the ancestor lacks."""
 from __future__ import annotations
 
 from collections.abc import Iterable
-from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -15,7 +14,7 @@ from dkronpy.core.model.alert_state import RecipientKey, StagedNotificationLog
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind, Urgency
-from dkronpy.core.planner.chains import blocking_problem, find_broken_ancestors, find_reachable
+from dkronpy.core.planner.chains import blocking_problem, find_broken_ancestors
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.outages import is_awaiting_notification, is_covered, mark_relapse
@@ -58,7 +57,6 @@ def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
         _blocked_outage(name, cause, state, due)
         for name in sorted(_find_blockers(alerts, job))
         if (cause := alerts.scheduler.state(name).outage) and state.status_group <= cause.noticed
-        if name in _reachable_ancestors(alerts, job, cause)
     ]
     if not blockages:
         return state
@@ -74,12 +72,6 @@ def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
         if old.blocked_by and (new.by_hand or not old.by_hand):  # otherwise the new `due` causes a notification
             new = replace(new, due=old.due, by_hand=old.by_hand, relapse=old.relapse, continues=old.continues)
     return replace(state, outage=new, told=state.told or StagedNotificationLog())
-
-
-def _reachable_ancestors(alerts: AlertState, job: Job, cause: Outage) -> set[str]:
-    """Return the jobs whose runs could still have led to this one when an ancestor had the outage `cause`."""
-    step_of = partial(alerts.scheduler.unfinished_job, time=cause.noticed, by_hand=cause.by_hand)
-    return find_reachable(job.name, lambda name: step.parents if (step := step_of(name)) else ())
 
 
 def _blocked_outage(name: str, cause: Outage, state: JobState, due: TimeNs) -> Outage:
@@ -103,8 +95,13 @@ def _find_blockers(alerts: AlertState, job: Job) -> Iterable[str]:
     """Return the broken ancestors for which the job waits. Unless the job is urgent, leave out an ancestor whose
     messages already reach all of the job's receivers."""
     urgent = job.notify.level is Urgency.URGENT
+    scheduler = alerts.scheduler
     names = find_broken_ancestors(
-        job, alerts.scheduler.known_job, lambda one: blocking_problem(alerts.scheduler.state(one), include_slow=urgent)
+        job,
+        scheduler.known_job,
+        scheduler.state,
+        lambda step: scheduler.is_finished_ephemeral(step.name),
+        include_slow=urgent,
     )
     return [one for one in names if urgent or _failure_receivers(alerts, job.name) - _failure_receivers(alerts, one)]
 

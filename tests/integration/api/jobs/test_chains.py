@@ -8,6 +8,8 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.outage import Outage, OutageKind
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import HOUR
 from tests.integration.api.conftest import NOW, create, events
 from tests.support.agents.api_node import ApiNode
 from tests.support.agents.signed_in import Person, SignedIn
@@ -43,6 +45,31 @@ async def test_who_waits(node: ApiNode, api: TestClient, problem: OutageKind, de
     assert await blocked(api) == ({"second": ["first"], "third": ["first"]} if waits else {})
     await api.post("/v1/jobs/second/toggle")
     assert await blocked(api) == {}
+
+
+async def test_nobody_waits_at_or_behind_a_job_that_had_expired(node: ApiNode, api: TestClient) -> None:
+    await create(api, "first")
+    await create(api, "second", parent_job="first", expires_at=format_rfc3339(NOW + HOUR))
+    await create(api, "third", parent_job="second")
+    both = {"second": ["first"], "third": ["first"]}
+    for noticed, expected in ((NOW, both), (NOW + 2 * HOUR, {})):
+        await node.state("first", outage=Outage(OutageKind.FAILED, NOW, NOW, noticed=noticed))
+        assert await blocked(api) == expected
+    await api.patch("/v1/jobs/second", json={"expires_at": None})
+    assert await blocked(api) == both
+
+
+async def test_a_finished_ephemeral_job_only_waits_for_a_run_by_hand(node: ApiNode, api: TestClient) -> None:
+    await create(api, "first")
+    await create(api, "second", parent_job="first", ephemeral=True)
+    await create(api, "third", parent_job="second")
+    both = {"second": ["first"], "third": ["first"]}
+    await node.state("first", outage=Outage(OutageKind.FAILED, NOW, NOW))
+    assert await blocked(api) == both
+    await node.state("second", spent=True)
+    assert await blocked(api) == {}
+    await node.state("first", outage=Outage(OutageKind.FAILED, NOW, NOW, by_hand=True))
+    assert await blocked(api) == both
 
 
 async def test_readers_of_events_learn_of_the_jobs_below(node: ApiNode, api: TestClient) -> None:
