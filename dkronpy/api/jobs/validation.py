@@ -51,7 +51,7 @@ from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values import environment
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import scalar_text
-from dkronpy.core.values.units import TimeNs, parse_bytes
+from dkronpy.core.values.units import TimeNs, format_duration, parse_bytes
 from dkronpy.storage.catalog.job_names import renamed_job_hint
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
@@ -314,6 +314,9 @@ def _find_mistakes(job: Job) -> list[tuple[str, str]]:
         if has_zero_count(tag):
             fix = "write a count from 1, or set disabled"
             warnings.append((f"tags.{key}", f"has the count 0, which selects no node, so the job never runs: {fix}"))
+    if job.retries and job.retry.initial > job.retry.maximum:
+        problem = f"is longer than retry.maximum, so each retry starts after only {format_duration(job.retry.maximum)}"
+        warnings.append(("retry.initial", f"{problem}: raise retry.maximum too"))
     config = job.executor_config
     for field, problem in find_limit_mistakes(job.executor, config):
         warnings.append((field, f"{problem}; until then, it is ignored"))
