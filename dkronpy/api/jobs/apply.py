@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Generator, Mapping, Sequence, Set
+from collections.abc import Callable, Container, Generator, Iterable, Mapping, Sequence, Set
 from contextlib import contextmanager, suppress
 from functools import partial
 from operator import attrgetter
@@ -135,8 +135,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         if body.applied_set and outdated:
             raise invalid("applied_set", f"servers of an earlier release don't know sets: upgrade {outdated}")
         placements = Placements(self._services, self._context.scope(request).members)
-        batches = await self._plan(request, body, placements, preview=body.dry_run and preview)
         exclusions = await preview_exclusions(self._context, body.calendars) if body.dry_run else None
+        batches = await self._plan(request, body, placements, exclusions, preview=body.dry_run and preview)
         # The response is sent in parts while the jobs are written, so that clients and proxies don't time out.
         response = StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await self._context.streams.begin(request, response)
@@ -170,7 +170,13 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         return await validate_jobs(self._context, visibility, body.jobs, calendars, channels, secrets)
 
     async def _plan(
-        self, request: Request, body: ApplyRequest, placements: Placements, *, preview: bool
+        self,
+        request: Request,
+        body: ApplyRequest,
+        placements: Placements,
+        exclusions: Exclusions | None,
+        *,
+        preview: bool,
     ) -> list[list[JobPlan]]:
         """Return what to do, in batches to be written one after the other. Raises SpecError."""
         visibility = self._visibility_of(request)
@@ -188,6 +194,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             if not preview:
                 plan.warnings += [FieldErrorSchema(*each) for each in placements.warnings(plan.job)]
         await apply_plan.warn_about_lookalikes(plans, others)
+        await self._warn_about_last_fires(plans.values(), exclusions or self._context.exclusions)
         removals: dict[str, JobPlan] = {}
         if body.prune:
             removals = apply_plan.plan_removals(body, others)
@@ -202,6 +209,15 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         return [
             part for names in batches for part in _split_batch([plans.get(name) or removals[name] for name in names])
         ]
+
+    async def _warn_about_last_fires(self, plans: Iterable[JobPlan], exclusions: Exclusions) -> None:
+        """Warn about `@at` jobs that will never fire. Other schedules may be too slow to compile before the response
+        begins. Unchanged jobs get no warning, because a job's file may stay after its run."""
+        changed = [plan for plan in plans if plan.action != "unchanged" and plan.job.schedule.startswith("@at")]
+        await self._mirror.compiler.compile([plan.job for plan in changed], exclusions)
+        async for plan in cooperatively(changed):
+            for warning in validation.find_last_fire_warnings(replace(plan.job, since=self._now()), exclusions):
+                plan.warn(*warning)
 
     def _check_allowed(self, request: Request, scope: CallerScope, plan: JobPlan, *, audited: bool) -> None:
         """Refuse what the caller can't do. The limits of roles are not checked for a caller who may only read."""

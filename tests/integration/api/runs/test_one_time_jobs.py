@@ -124,3 +124,26 @@ async def test_an_excluded_only_fire_warns(api: TestClient, fields: dict[str, An
     await api.put("/v1/calendars/freeze", json={"blackouts": AROUND_SOON}, raise_for_status=True)
     expected = [] if excluded_by is None else [Mentions(f"one fire left … {excluded_by}")]
     assert await schedule_warnings(api, "POST", "/v1/jobs", job(**fields)) == expected
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+async def test_an_apply_warns_of_an_excluded_only_fire(api: TestClient, dry_run: bool) -> None:
+    freeze = {"blackouts": AROUND_SOON}
+    body: dict[str, Any] = {"jobs": [job(schedule=SOON, calendars=["freeze"])], "dry_run": dry_run}
+    if dry_run:
+        body["calendars"] = {"freeze": freeze}
+    else:
+        await api.put("/v1/calendars/freeze", json=freeze, raise_for_status=True)
+    refused = await api.post("/v1/apply", json={**body, "strict": True})
+    assert "one fire left" in await problem(refused, 400, "jobs.0.schedule")
+    [row] = await (await api.post("/v1/apply", json=body)).json()
+    assert row["warnings"] == [{"field": "schedule", "message": Mentions("one fire left … calendar freeze")}]
+
+
+async def test_an_apply_only_warns_of_a_passed_time_if_the_job_changes(node: ApiNode, api: TestClient) -> None:
+    await create(api, schedule=SOON)
+    node.now = NOW + 2 * SECOND
+    [same] = await (await api.post("/v1/apply", json={"jobs": [job(schedule=SOON)]})).json()
+    [changed] = await (await api.post("/v1/apply", json={"jobs": [job(schedule=SOON, owner="Ann")]})).json()
+    assert "warnings" not in same
+    assert changed["warnings"] == [{"field": "schedule", "message": Mentions("no fire left … future time")}]
