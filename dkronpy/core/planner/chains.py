@@ -79,10 +79,11 @@ def find_broken_ancestors(
         blocks = problem is not None and (problem is not OutageKind.FAILED or parent.on is ParentOutcome.SUCCESS)
         return blockers_of(definition) | ({parent.job} if blocks else set())
 
-    blockers = blockers_of(job)
+    if not (blockers := blockers_of(job)):
+        return blockers
     steps = [*filter(None, map(job_of, cache))]
     if not any(step.ephemeral or step.expires_at for step in steps):
-        return blockers  # This saves a search for each blocker.
+        return blockers  # No step has an end, so every blocker still leads to the job.
     outages = {name: outage for name in blockers if (outage := state_of(name).outage)}
     return frozenset(name for name in outages if name in _find_reachable_ancestors(job, steps, outages[name], is_spent))
 
