@@ -5921,7 +5921,7 @@ components:
             initial: {type: string, nullable: true, default: 1s, description: The delay before the first retry.}
             factor: {type: number, maximum: 100, minimum: 1, nullable: true, default: 2.0, description: Each further delay is multiplied
                 by this number.}
-            maximum: {type: string, nullable: true, default: 5m, description: 'The longest delay, even before the first retry.'}
+            maximum: {type: string, nullable: true, default: 5m, description: The longest delay. It also limits the first one.}
             'on':
               type: string
               enum: [same, any, null]
@@ -6153,7 +6153,7 @@ components:
             initial: {type: string, nullable: true, default: 1s, description: The delay before the first retry.}
             factor: {type: number, maximum: 100, minimum: 1, nullable: true, default: 2.0, description: Each further delay is multiplied
                 by this number.}
-            maximum: {type: string, nullable: true, default: 5m, description: 'The longest delay, even before the first retry.'}
+            maximum: {type: string, nullable: true, default: 5m, description: The longest delay. It also limits the first one.}
             'on':
               type: string
               enum: [same, any, null]

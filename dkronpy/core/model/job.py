@@ -122,7 +122,7 @@ class RetryPolicy(Document, frozen=True, gc=False, omit_defaults=True):
     factor: Annotated[float, Field(ge=1, le=100)] = 2.0
     """Each further delay is multiplied by this number."""
     maximum: Seconds = 300 * SECOND
-    """The longest delay, even before the first retry."""
+    """The longest delay. It also limits the first one."""
     on: Annotated[RetryTarget, CHOICE] = RetryTarget.SAME
     """Where a retry runs."""
 

@@ -125,7 +125,7 @@ def _convert_body(value: Any) -> Any:
 
 def _encode_number(number: float) -> float | msgspec.Raw:
     """Return a decimal number as a float, unless that would lose digits. `str(number)` is the text that was written."""
-    from decimal import Decimal, InvalidOperation  # It would cost every agent memory.
+    from decimal import Decimal, InvalidOperation  # The import is deferred to keep agents small.
 
     with suppress(InvalidOperation):  # The exponent is too large even for a Decimal.
         if (exact := Decimal(str(number))).is_finite() and exact != Decimal(repr(float(number))):
