@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Mapping, Sequence
 
 import msgspec
@@ -22,6 +23,7 @@ from dkronpy.cluster.leader.resources import LeaderResources, TermContext
 from dkronpy.cluster.leader.sessions import NodeSession, NodeSessions
 from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
 from dkronpy.cluster.leader.statistics import StatisticsWriter
+from dkronpy.cluster.leader.step_size import BASE_CHANGES, next_step_size
 from dkronpy.cluster.metrics import LeaderView
 from dkronpy.cluster.metrics.busy_time import thread_busy_time
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
@@ -120,6 +122,7 @@ class Leader:
         self._on_compiled()  # A calendar may have changed during the load.
         self._jump_detector = jumps
         self._last_decision_at = asyncio.get_running_loop().time()
+        self._step_size = BASE_CHANGES
         self._stopping = False
         self.clock_set = False
         """Whether `run` has returned because the clock jumped."""
@@ -212,7 +215,7 @@ class Leader:
                 self._history.add_inventory(node, inventory, now)
             scheduler.load.waiting_outputs = self.sessions.check_output_backlogs()
             scheduler.load.observe(self._history.backlog, thread_busy_time())
-            step = plan(scheduler, now, self._committer.max_changes)
+            step = self._plan(now)
             if scheduler.load.held_by:  # Holding fires back is a decision too, which the alarm `behind` reports.
                 self._last_decision_at = clock()
             if step is None:
@@ -230,6 +233,12 @@ class Leader:
                 wait = self._until_next_fire(wait)
             if wait > 0:
                 await asyncio.sleep(wait)
+
+    def _plan(self, now: TimeNs) -> Step | None:
+        begun = time.perf_counter()  # The event loop's clock may stand still until its next iteration.
+        step = plan(self._scheduler, now, min(self._step_size, self._committer.max_changes))
+        self._step_size = next_step_size(0 if step is None else step.changes, time.perf_counter() - begun)
+        return step
 
     def _with_larger_spool(self, dispatch: PendingDispatch) -> PendingDispatch:
         """Set `processed`, which makes the node buffer more output, if the history keeps more than usual for this job.

@@ -29,7 +29,9 @@ from dkronpy.runner.spool import format_note
 
 log = logging.getLogger(__name__)
 
-MAX_DISPATCHES_PER_BATCH = 100
+MAX_DISPATCHES_PER_BATCH = 250
+"""A busy server hands over about one batch for each of the leader's steps. With smaller batches, dispatches would pile
+up in the queue, and urgent runs would wait behind them."""
 
 
 @dataclass(eq=False, repr=False)

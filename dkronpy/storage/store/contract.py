@@ -25,7 +25,8 @@ MAX_COMMIT_PARTS = 60
 MAX_COMMIT_BYTES = 350_000
 """The total size of keys and values in one commit that every store accepts. A request to Consul may have 512 kB, and
 base64 makes the values in it a third larger."""
-_BYTES_PER_EXTRA_PART = 1000
+_BYTES_PER_EXTRA_PART = 1250
+"""The leader plans with 1,000 bytes for each part. The rest is for keys that are longer than it estimates."""
 
 
 class StoreError(Exception):

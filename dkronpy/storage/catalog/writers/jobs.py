@@ -49,6 +49,8 @@ MAX_DEPENDENTS = 500
 """A job's dependent jobs are limited because the end of its run starts them all, and the run's record lists them."""
 _MAX_PARTS_OF_DELETION = 15
 """A generous limit for the guards and operations that delete a job and the records with its name."""
+_MAX_PARTS_OF_JOINT_DELETION = 256
+"""A store may accept more parts, but not more bytes, and each deletion writes an edit and an audit event."""
 _EPHEMERAL_AUTHOR = "ephemeral"
 _RENAME_STAGES = tuple(RenameStage)
 _schedule_fields = attrgetter("schedule", "schedules", "timezone")
@@ -310,7 +312,8 @@ class JobRecordWriter(Writer):
         guards = [dependency_guard]
         operations: list[Operation] = []
         for name, since in edited.items():
-            if len(guards) + len(operations) + _MAX_PARTS_OF_DELETION > self._store.max_parts:
+            max_parts = min(self._store.max_parts, _MAX_PARTS_OF_JOINT_DELETION)
+            if len(guards) + len(operations) + _MAX_PARTS_OF_DELETION > max_parts:
                 yield guards, operations
                 guards = [dependency_guard]
                 operations = []

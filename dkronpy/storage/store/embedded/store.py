@@ -62,7 +62,7 @@ class SqliteStore(Store):
     """Keeps the store in the file `path`, and creates it if it is missing. The folder must exist, and no other process
     may have the file open."""
 
-    max_parts = 256
+    max_parts = 1024
 
     def __init__(self, path: Path) -> None:
         self._path = path

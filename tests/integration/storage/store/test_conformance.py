@@ -197,17 +197,18 @@ class TestCommit:
         assert entry.value == value
 
     async def test_accepts_the_largest_commit(self, store: Store) -> None:
-        keys = [f"key{n:03}" for n in range(store.max_parts - 1)]
-        size = MAX_COMMIT_BYTES // len(keys) - 6
+        keys = [f"key{n:04}" for n in range(store.max_parts - 1)]
+        size = (MAX_COMMIT_BYTES - len("absent")) // len(keys) - 7
         revision = await store.commit([Guard("absent", 0)], [Put(key, b"x" * size) for key in keys])
-        page = await store.list("key")
+        page = await store.list("key", limit=len(keys))
         assert [(e.key, len(e.value), e.revision) for e in page.entries] == [(key, size, revision) for key in keys]
 
     async def test_accepts_the_largest_step(self, store: Store) -> None:
-        keys = [f"key{n:03}" for n in range(store.max_parts - 3)]
-        size = (MAX_COMMIT_BYTES - MAX_STEP_BYTES + max_step_bytes(len(keys))) // len(keys) - 7
+        keys = [f"key{n:04}" for n in range(store.max_parts - 3)]
+        size = (MAX_COMMIT_BYTES - MAX_STEP_BYTES + max_step_bytes(len(keys))) // len(keys) - 8
         await store.commit([], [*(Put(key, b"x" * size) for key in keys), CursorMove("cursor", b"")])
-        assert [len(entry.value) for entry in (await store.list("key")).entries] == [size] * len(keys)
+        page = await store.list("key", limit=len(keys))
+        assert [len(entry.value) for entry in page.entries] == [size] * len(keys)
 
     async def test_accepts_the_largest_value(self, store: Store) -> None:
         value = random.Random(1).randbytes(MAX_COMMIT_BYTES - 1)

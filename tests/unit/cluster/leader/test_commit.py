@@ -1,4 +1,4 @@
-"""Commits of steps to a store whose leader or limits change."""
+"""The size of steps, and their commits to a store whose leader or limits change."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import pytest
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.leader.commit import Committer
+from dkronpy.cluster.leader.step_size import BASE_CHANGES, PLANNING_BUDGET_SECONDS, next_step_size
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Epoch
 from dkronpy.core.model.runs.execution import Execution
@@ -75,3 +76,17 @@ async def test_steps_down_if_the_store_takes_only_smaller_steps_than_planned() -
     with pytest.raises(LeadershipLostError, match="needs smaller transactions"):
         await committer.commit(step)
     assert committer.max_changes < MAX_COMMIT_PARTS
+
+
+@pytest.mark.parametrize(
+    ("changes", "share_of_budget", "expected"),
+    [
+        pytest.param(400, 0, 800, id="a quick step only doubles"),
+        pytest.param(400, 0.8, 500, id="a slower one grows up to the budget"),
+        pytest.param(1000, 2, 500, id="a slow one shrinks"),
+        pytest.param(1000, 100, BASE_CHANGES, id="but not below the base"),
+        pytest.param(3, 0, BASE_CHANGES, id="a quiet leader returns to the base"),
+    ],
+)
+def test_next_step_size(changes: int, share_of_budget: float, expected: int) -> None:
+    assert next_step_size(changes, share_of_budget * PLANNING_BUDGET_SECONDS) == pytest.approx(expected, abs=1)

@@ -6,8 +6,11 @@ import asyncio
 
 from msgspec.structs import replace
 
+from dkronpy.core.values.fields import MAX_NAME_CHARS
+from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.writing import HasDependentsError
 from dkronpy.storage.store.contract import MAX_BACKGROUND_REQUESTS
+from dkronpy.storage.store.embedded.store import SqliteStore
 from tests.support.storage.memory_store import MemoryData
 from tests.unit.storage.catalog.server import JOB, NOW, server
 
@@ -26,6 +29,17 @@ async def test_many_jobs_are_deleted_and_purged_in_few_commits() -> None:
         await jobs.purge(dict.fromkeys(names, NOW + 1))
         assert not [key for key in data.entries if "/edits/" in key]
         assert data.revision - before <= 6
+
+
+async def test_jobs_with_very_long_keys_are_deleted_from_a_store_that_takes_many_parts(monkeypatch) -> None:
+    monkeypatch.setattr("tests.unit.storage.catalog.server.KEYS", Keys("k" * 100, ()))
+    async with server(MemoryData()) as (store, mirror, jobs):
+        store.max_parts = SqliteStore.max_parts
+        names = [f"{number:03}".ljust(MAX_NAME_CHARS, "𐐨") for number in range(250)]
+        for name in names:
+            await jobs.put(replace(EPHEMERAL, name=name), by="me")
+        assert await jobs.delete_ephemeral(dict.fromkeys(names, NOW)) == {}
+        assert not mirror.jobs
 
 
 async def test_a_parent_and_a_later_job_of_the_same_name_stay() -> None:

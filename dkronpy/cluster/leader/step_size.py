@@ -1,0 +1,18 @@
+"""Chooses how many records the leader's next step, a batch of scheduling decisions, may change.
+
+Large steps save processor time on the leader and on the nodes. But planning blocks the event loop, and some decisions
+take a hundred times as long as others. So steps only grow while they are well filled and quick to plan."""
+
+from __future__ import annotations
+
+from typing import Final
+
+BASE_CHANGES: Final = 253
+"""A step may always be this large, if the store accepts it."""
+PLANNING_BUDGET_SECONDS: Final = 0.025
+
+
+def next_step_size(changes: int, planning_seconds: float) -> int:
+    """Return the most changes for the step after one that has made `changes` in this time."""
+    growth = PLANNING_BUDGET_SECONDS / max(planning_seconds, PLANNING_BUDGET_SECONDS / 2)
+    return max(int(changes * growth), BASE_CHANGES)
