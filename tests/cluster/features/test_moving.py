@@ -143,6 +143,7 @@ def test_a_job_only_moves_and_is_green_if_it_is_current_and_works(
     assert "after runs after it there" in dkron(new, "cut-over", "tick", code=1)
     assert cause() == "changed_there"
 
+    until(lambda: old.get("/v1/jobs/after")["status"] == "failed", 60, "the dependent has failed there")
     dkron(new, *load)
     assert f"find the program {program}" in dkron(new, "cut-over", "tick", code=1)
     assert cause() == "cannot_start"
@@ -151,7 +152,8 @@ def test_a_job_only_moves_and_is_green_if_it_is_current_and_works(
     program.write_text("#!/bin/sh\nexit 3\n")
     program.chmod(0o755)
     dkron(new, "cut-over", "tick")
-    until(lambda: new.get("/v1/jobs/after")["status"] == "failed", 60, "the dependent has run here")
+    moved = time.time_ns()  # The import has brought the earlier failures along, so the status says nothing.
+    until(lambda: parse_rfc3339(new.get("/v1/jobs/after")["last_error"]) > moved, 60, "the dependent has run here")
     assert cause() == "fails_here"
 
 
