@@ -1,7 +1,7 @@
 """Chooses how many records the leader's next step, a batch of scheduling decisions, may change.
 
 Large steps save processor time on the leader and on the nodes. But planning blocks the event loop, and some decisions
-take a hundred times as long as others. So steps only grow while they are well filled and quick to plan."""
+take far longer than others. So the limit only grows while steps use more than half of it and are quick to plan."""
 
 from __future__ import annotations
 

@@ -152,7 +152,7 @@ def test_a_job_only_moves_and_is_green_if_it_is_current_and_works(
     program.write_text("#!/bin/sh\nexit 3\n")
     program.chmod(0o755)
     dkron(new, "cut-over", "tick")
-    moved = time.time_ns()  # The import has brought the earlier failures along, so the status says nothing.
+    moved = time.time_ns()  # The import has copied the earlier failures, so only a newer one counts.
     until(lambda: parse_rfc3339(new.get("/v1/jobs/after")["last_error"]) > moved, 60, "the dependent has run here")
     assert cause() == "fails_here"
 
