@@ -83,12 +83,14 @@ class TestLog:
     async def test_is_trimmed(self, consul: Consul) -> None:
         async with connected(consul.address) as store:
             follower = await Follower.of(store)
-            revisions = [await store.commit([], [Put("a", b"%d" % n)]) for n in range(60)]
+            revisions: list[int] = []
+            for n in range(60):
+                revisions.append(await store.commit([], [Put("a", b"%d" % n)]))
+                await follower.reach(revisions[-1])  # A watch that lags by the whole log would rightly end.
             assert len(kept(consul, "log")) <= 3 * 7
             with pytest.raises(CompactedError):
                 await anext(store.watch("", revisions[30]))
             assert (await anext(store.watch("", revisions[50])))[0] == StoreEvent("a", b"51", revisions[51])
-            await follower.reach(revisions[-1])
             assert [event.revision for event in follower.events] == revisions
             await follower.stop()
 
@@ -105,17 +107,27 @@ class TestLog:
                 await store.commit([], [Put("a", b"%d" % n)])
         assert len(kept(consul, "log")) <= 3 * 7
 
-    async def test_is_trimmed_while_several_servers_write(self, consul: Consul) -> None:
+    async def test_is_trimmed_while_several_servers_write(
+        self, consul: Consul, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        """The servers write in rounds of twelve commits, which seal between one and twelve segments. The log is longer
+        than that, so the watch can't lag too far within a round, however slow it is."""
+        monkeypatch.setattr(consul_log, "RETAINED_SEGMENTS", 15)
         async with (
             connected(consul.address) as one,
             connected(consul.address) as two,
             connected(consul.address) as other,
         ):
             follower = await Follower.of(other)
-            commits = [store.commit([], [Put(f"{n}", b"")]) for store in (one, two) for n in range(60)]
-            revisions = sorted(await asyncio.gather(*commits))
-            await follower.reach(revisions[-1])
+            revisions: list[int] = []
+            for _ in range(20):
+                commits = [store.commit([], [Put(f"{n}", b"")]) for store in (one, two) for n in range(6)]
+                revisions += sorted(await asyncio.gather(*commits))
+                await follower.reach(revisions[-1])
             assert [event.revision for event in follower.events] == revisions
+            assert sum(key.endswith("/start") for key in kept(consul, "log")) == 15
+            with pytest.raises(CompactedError):
+                await anext(one.watch("", follower.start))
             await follower.stop()
 
     async def test_is_trimmed_while_a_watch_is_disconnected(self, consul: Consul) -> None:
