@@ -6,10 +6,19 @@ set -eu
 
 current consul consul-lowest && exit
 
+# Runs a command of Go that downloads modules. Go gives up at the first failed request, but keeps what it has fetched.
+go_with_retries() { # ARGUMENT...
+    for pause in 5 20; do
+        GOFLAGS=-mod=mod go "$@" && return
+        sleep $pause
+    done
+    GOFLAGS=-mod=mod go "$@"
+}
+
 # Builds Consul from the go.mod in the current folder.
 build() { # PROGRAM
     printf 'package main\n\nfunc main() {}\n' >main.go # Go installs by version only what replaces no dependencies
-    GOFLAGS=-mod=mod go build -ldflags '-s -w' -o consul github.com/hashicorp/consul
+    go_with_retries build -ldflags '-s -w' -o consul github.com/hashicorp/consul
     ./consul version
     starter "$1" "exec $PWD/consul"
 }
@@ -19,7 +28,7 @@ if [ "$step" = build ]; then
     cd "$root"
     rm -rf go.mod go.sum lowest
     go mod init build
-    GOFLAGS=-mod=mod go get github.com/hashicorp/consul@v1.6.10
+    go_with_retries get github.com/hashicorp/consul@v1.6.10
     build consul
 
     mkdir -p lowest/discover lowest/text
