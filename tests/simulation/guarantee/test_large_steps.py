@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 import time
+from collections.abc import Sequence
 
 import pytest
 
@@ -13,25 +14,32 @@ from dkronpy.core.model.job import Catchup, Job
 from dkronpy.core.values.fields import MAX_NAME_CHARS
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, SECOND
+from dkronpy.storage.store.contract import MAX_COMMIT_BYTES, Operation, operation_bytes
 from dkronpy.storage.store.embedded.store import SqliteStore
 from tests.conftest import seeds
 from tests.simulation.guarantee.leaders import Leaders
 from tests.support.virtual_time import on_virtual_clocks
 
 
-@pytest.mark.parametrize("seed", seeds(2, full=20))
-@on_virtual_clocks
-async def test_a_burst_of_jobs_with_long_names_runs_once_in_large_steps(seed: int, monkeypatch) -> None:
-    monkeypatch.setattr(time, "perf_counter", time.monotonic)  # Planning takes no virtual time.
+def size_of(operations: Sequence[Operation]) -> int:
+    return sum(map(operation_bytes, operations))
+
+
+async def run_burst(seed: int, *, faults_from_bytes: int) -> list[Sequence[Operation]]:
+    """Fire 2,000 jobs with the longest names at once, check that each runs once, and return the commits. Faults begin
+    with the first commit that is larger than `faults_from_bytes`."""
     leaders = Leaders(random.Random(seed))
     leaders.store.max_parts = SqliteStore.max_parts
     names = [f"{number:04}".ljust(MAX_NAME_CHARS, "𐐨") for number in range(2000)]
     schedule = f"@at {format_rfc3339((time.time_ns() // SECOND + 30) * SECOND)}"
-    sizes = []
+    commits = []
+    largest = 0
     commit = leaders.store.commit
 
-    async def measure_and_commit(guards, operations):
-        sizes.append(len(operations))
+    async def record_and_commit(guards, operations):
+        nonlocal largest
+        commits.append(operations)
+        largest = max(largest, size_of(operations))
         return await commit(guards, operations)
 
     async with leaders.running():
@@ -40,12 +48,30 @@ async def test_a_burst_of_jobs_with_long_names_runs_once_in_large_steps(seed: in
                 name, 0, schedule=schedule, executor="shell", executor_config={"command": name}, catchup=Catchup(HOUR)
             )
             await leaders.catalog.jobs.put(job, by="test")
-        leaders.store.commit = measure_and_commit
-        leaders.has_faults = lambda: len(sizes) % 3 == 0
+        leaders.store.commit = record_and_commit
+        leaders.has_faults = lambda: largest > faults_from_bytes
         await asyncio.sleep(40)
         leaders.has_faults = lambda: False
         await asyncio.sleep(30)
 
     assert {len(leaders.node.runs(name)) for name in names} == {1}
     assert not leaders.mirror.run_records
-    assert max(sizes) > BASE_CHANGES + 1  # The cursor is one more operation.
+    return commits
+
+
+@pytest.mark.parametrize("seed", seeds(2, full=20))
+@on_virtual_clocks
+async def test_steps_grow_during_a_burst(seed: int, monkeypatch) -> None:
+    monkeypatch.setattr(time, "perf_counter", time.monotonic)  # Planning takes no virtual time.
+    commits = await run_burst(seed, faults_from_bytes=MAX_COMMIT_BYTES // 2)
+    assert max(map(len, commits)) > BASE_CHANGES + 1  # The cursor is one more operation.
+
+
+@pytest.mark.parametrize("seed", seeds(2, full=20))
+@on_virtual_clocks
+async def test_the_largest_steps_fit_into_the_store(seed: int, monkeypatch) -> None:
+    """A burst is over before the steps have grown to the store's limit, so they start there."""
+    monkeypatch.setattr("dkronpy.cluster.leader.leader.next_step_size", lambda *_: SqliteStore.max_parts)
+    commits = await run_burst(seed, faults_from_bytes=MAX_COMMIT_BYTES)
+    assert max(map(len, commits)) > 3 * BASE_CHANGES
+    assert max(map(size_of, commits)) > MAX_COMMIT_BYTES
