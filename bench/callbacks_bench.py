@@ -1,7 +1,7 @@
 """Measures one server whose jobs call a URL: calls a second, lateness, and processor time beside a bare aiohttp call.
 
     python bench/callbacks_bench.py [--jobs 1000 4000 10000] [--every 5] [--against COMMIT] [--dkron PATH]
-    python bench/callbacks_bench.py --jobs 14000 --overload --probes
+    python bench/callbacks_bench.py --jobs 19000 --overload --probes
     python bench/callbacks_bench.py --jobs 100000 --burst --probes
 
 The jobs have the concurrency `forbid`, and are spread over the seconds of their period unless `--together` is given.
@@ -9,9 +9,9 @@ With `--burst`, they all fire once, in the same second. `--probes` adds a few ur
 and a few ordinary ones, and prints how late they were. `--against` and `--dkron` measure another commit and Dkron's
 program in the same way. The receiver runs in this process, and its processor time only counts for the bare call.
 
-For `--overload`, give a few more jobs than the server can run, so that their rate is its best. The server then gets
-three times that load, and the best rate is measured again, because the machine's speed may change. Each of the three
-measurements takes five minutes, because a run costs more once the history has grown.
+`--overload` first searches for the server's best rate, starting from `--jobs`. The server then gets three times that
+load, and the search is repeated, because the machine's speed may change. Each measurement takes five minutes, because a
+run costs more once the history has grown. The program needs at least three of them.
 """
 
 from __future__ import annotations
@@ -53,6 +53,8 @@ BURST_PATIENCE = 20
 """A burst is over when none of its calls has arrived for this many seconds."""
 OVERLOAD_SECONDS = 300
 """An overloaded server records missed fires in waves, which are more than a minute apart."""
+SEARCH_FACTOR = 1.08
+"""A rate counts as the best once the server has failed to keep up with a load that is at most this much higher."""
 
 
 @contextmanager
@@ -226,15 +228,29 @@ def measure(start_server: Callable[[], AbstractContextManager[Agent]], load: Loa
     return rate
 
 
+def find_best_rate(measure_at: Callable[[float], float], wanted: float) -> float:
+    """Change the `wanted` calls a second until the server just fails to keep up, and return its highest rate. A load
+    far above its limit would give a lower rate, and flatter the comparison. Return 0 if the server has failed."""
+    best = 0.0
+    while rate := measure_at(wanted):
+        best = max(best, rate)
+        if rate < KEEPS_UP_SHARE * wanted and wanted <= SEARCH_FACTOR * best:
+            return best
+        wanted = SEARCH_FACTOR * best
+    return 0
+
+
 def measure_overload(start_server: Callable[[], AbstractContextManager[Agent]], load: Load) -> None:
     """Print which share of its best rate a server keeps under three times that load."""
-    load = replace(load, seconds=OVERLOAD_SECONDS)
-    if not (before := measure(start_server, load)):
+
+    def measure_at(wanted: float) -> float:
+        return measure(start_server, replace(load, jobs=round(wanted * load.every), seconds=OVERLOAD_SECONDS))
+
+    if not (before := find_best_rate(measure_at, load.jobs / load.every)):
         return
-    if before >= KEEPS_UP_SHARE * load.jobs / load.every:
-        raise SystemExit("the server has kept up, so its best rate is unknown: raise --jobs")
-    rate = measure(start_server, replace(load, jobs=round(3 * before * load.every)))
-    if rate and (after := measure(start_server, load)):
+    rate = measure_at(3 * before)
+    if rate and (after := find_best_rate(measure_at, SEARCH_FACTOR * before)):
+        print(f"  best rate: {before:.0f}/s before the overload, {after:.0f}/s after it")
         print(f"  overloaded: {rate / before:.0%} of the best rate before, {rate / after:.0%} of the one after")
 
 
@@ -250,7 +266,7 @@ def main() -> None:
     options.add_argument("--probes", action="store_true")
     options.add_argument("--against", action="append", default=[], metavar="COMMIT")
     options.add_argument("--dkron", metavar="PATH", help="Dkron's program")
-    options.add_argument("--limit", type=int, default=1500, help="seconds after which the program gives up")
+    options.add_argument("--limit", type=int, default=3600, help="seconds after which the program gives up")
     given = options.parse_args()
     if given.seconds % given.every:
         options.error("--seconds must be a multiple of --every")
