@@ -21,25 +21,18 @@ from tests.simulation.guarantee.leaders import Leaders
 from tests.support.virtual_time import on_virtual_clocks
 
 
-def size_of(operations: Sequence[Operation]) -> int:
-    return sum(map(operation_bytes, operations))
-
-
-async def run_burst(seed: int, *, faults_from_bytes: int) -> list[Sequence[Operation]]:
+async def run_burst(seed: int, *, faults_above: int) -> list[Sequence[Operation]]:
     """Fire 2,000 jobs with the longest names at once, check that each runs once, and return the commits. Faults begin
-    with the first commit that is larger than `faults_from_bytes`."""
+    with the first commit that has more than `faults_above` operations."""
     leaders = Leaders(random.Random(seed))
     leaders.store.max_parts = SqliteStore.max_parts
     names = [f"{number:04}".ljust(MAX_NAME_CHARS, "𐐨") for number in range(2000)]
     schedule = f"@at {format_rfc3339((time.time_ns() // SECOND + 30) * SECOND)}"
     commits = []
-    largest = 0
     commit = leaders.store.commit
 
     async def record_and_commit(guards, operations):
-        nonlocal largest
         commits.append(operations)
-        largest = max(largest, size_of(operations))
         return await commit(guards, operations)
 
     async with leaders.running():
@@ -49,7 +42,7 @@ async def run_burst(seed: int, *, faults_from_bytes: int) -> list[Sequence[Opera
             )
             await leaders.catalog.jobs.put(job, by="test")
         leaders.store.commit = record_and_commit
-        leaders.has_faults = lambda: largest > faults_from_bytes
+        leaders.has_faults = lambda: any(len(operations) > faults_above for operations in commits)
         await asyncio.sleep(40)
         leaders.has_faults = lambda: False
         await asyncio.sleep(30)
@@ -63,7 +56,7 @@ async def run_burst(seed: int, *, faults_from_bytes: int) -> list[Sequence[Opera
 @on_virtual_clocks
 async def test_steps_grow_during_a_burst(seed: int, monkeypatch) -> None:
     monkeypatch.setattr(time, "perf_counter", time.monotonic)  # Planning takes no virtual time.
-    commits = await run_burst(seed, faults_from_bytes=MAX_COMMIT_BYTES // 2)
+    commits = await run_burst(seed, faults_above=BASE_CHANGES + 1)
     assert max(map(len, commits)) > BASE_CHANGES + 1  # The cursor is one more operation.
 
 
@@ -72,6 +65,6 @@ async def test_steps_grow_during_a_burst(seed: int, monkeypatch) -> None:
 async def test_the_largest_steps_fit_into_the_store(seed: int, monkeypatch) -> None:
     """A burst is over before the steps have grown to the store's limit, so they start there."""
     monkeypatch.setattr("dkronpy.cluster.leader.leader.next_step_size", lambda *_: SqliteStore.max_parts)
-    commits = await run_burst(seed, faults_from_bytes=MAX_COMMIT_BYTES)
+    commits = await run_burst(seed, faults_above=3 * BASE_CHANGES)
     assert max(map(len, commits)) > 3 * BASE_CHANGES
-    assert max(map(size_of, commits)) > MAX_COMMIT_BYTES
+    assert max(sum(map(operation_bytes, operations)) for operations in commits) > MAX_COMMIT_BYTES
