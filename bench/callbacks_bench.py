@@ -11,7 +11,7 @@ program in the same way. The receiver runs in this process, and its processor ti
 
 `--overload` first searches for the server's best rate, starting from `--jobs`. The server then gets three times that
 load, and the search is repeated, because the machine's speed may change. Each measurement takes five minutes, because a
-run costs more once the history has grown. The program needs at least three of them.
+run costs more once the history has grown. The program makes at least three measurements.
 """
 
 from __future__ import annotations
@@ -229,7 +229,7 @@ def measure(start_server: Callable[[], AbstractContextManager[Agent]], load: Loa
 
 
 def find_best_rate(measure_at: Callable[[float], float], wanted: float) -> float:
-    """Change the `wanted` calls a second until the server just fails to keep up, and return its highest rate. A load
+    """Adjust the `wanted` calls a second until the server just fails to keep up, and return its highest rate. A load
     far above its limit would give a lower rate, and flatter the comparison. Return 0 if the server has failed."""
     best = 0.0
     while rate := measure_at(wanted):

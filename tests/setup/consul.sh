@@ -6,7 +6,7 @@ set -eu
 
 current consul consul-lowest && exit
 
-# Runs a command of Go that downloads modules. Go gives up at the first failed request, but keeps what it has fetched.
+# Runs a Go command that downloads modules. Go gives up at the first failed request, but keeps what it has fetched.
 go_with_retries() { # ARGUMENT...
     for pause in 5 20; do
         GOFLAGS=-mod=mod go "$@" && return

@@ -86,7 +86,7 @@ class TestLog:
             revisions: list[int] = []
             for n in range(60):
                 revisions.append(await store.commit([], [Put("a", b"%d" % n)]))
-                await follower.reach(revisions[-1])  # A watch that lags by the whole log would rightly end.
+                await follower.reach(revisions[-1])  # Otherwise the log could be trimmed past a slow watch.
             assert len(kept(consul, "log")) <= 3 * 7
             with pytest.raises(CompactedError):
                 await anext(store.watch("", revisions[30]))
