@@ -299,17 +299,12 @@ def remove_archived_runs(scheduler: SchedulerState, step: Step) -> None:
     while scheduler.inbox.archived and step.has_room(1):
         execution = scheduler.inbox.archived.popleft()
         key = execution.key
-        reported = key in scheduler.inbox.reports_sent
-        scheduler.inbox.reports_sent.discard(key)
         run = scheduler.runs.of_execution(key)
-        if run is None or (current := run.executions.get(key)) is None:
-            continue
-        if reported and current.without_details == execution.without_details:
-            run.reports_sent |= {key}
-        if current != execution:  # A late result may have replaced `lost`, and the history doesn't have it yet.
+        # A late result may have replaced `lost`, and the history doesn't have it yet.
+        if run is None or run.executions.get(key) != execution:
             continue
         run.archived.add(key)
-        if reported and run.external:  # The run stays in the store, so the next leader must know of the report.
+        if run.external and key in run.reports_sent:  # The run stays in the store, and the next leader must know.
             step.put_run(run)
         if run.may_leave_store:
             remove_from_store(scheduler, step, run)

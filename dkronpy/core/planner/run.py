@@ -157,6 +157,12 @@ class Run:
         if key in self.reports_sent and (old is None or old.without_details != execution.without_details):
             self.reports_sent -= {key}
 
+    def mark_reported(self, result: Execution) -> None:
+        """Note that the reports of a result are done, unless another result has replaced it meanwhile."""
+        current = self.executions.get(result.key)
+        if current is not None and current.without_details == result.without_details:
+            self.reports_sent |= {result.key}
+
     def remove(self, key: ExecutionKey) -> None:
         self._size -= _size(self.executions.pop(key))
         self.first = next(iter(self.executions.values()), self.first)

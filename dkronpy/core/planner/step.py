@@ -68,8 +68,6 @@ class Inbox:
     """Executions whose result will never be known, with the reason."""
     archived: deque[Execution] = field(default_factory=deque)
     """Executions that the history holds, and whose reports (mails, webhooks) were delivered or given up."""
-    reports_sent: set[ExecutionKey] = field(default_factory=set)
-    """The executions in `archived` that had any reports to send."""
     cleared: deque[tuple[str, TimeNs]] = field(default_factory=deque)
     """Jobs whose history was deleted on request, up to a time."""
     purged: deque[tuple[str, TimeNs]] = field(default_factory=deque)

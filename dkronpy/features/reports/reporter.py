@@ -205,7 +205,7 @@ class ReportTask(TermTask):
         if newest.without_details == execution.without_details:  # the same result, perhaps with details that came later
             self._in_progress.pop(execution.key, None)
             execution = newest
-        self._scheduler.inbox.reports_sent.add(execution.key)
+        report.run.mark_reported(execution)  # The node may repeat its result before the leader's next step.
         self._scheduler.inbox.archived.append(execution)
         self._wake()
 

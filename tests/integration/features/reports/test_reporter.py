@@ -168,8 +168,7 @@ async def test_nothing_is_reported_twice(web):
         bench.add([ended()])
         bench.add([ended()])  # its node has reported the result again
         await eventually(lambda: bench.reported)
-        bench.scheduler.runs["backup", GROUP].reports_sent = frozenset([ended().key])
-        bench.add([ended()])
+        bench.add([ended()])  # and once more, before the leader has planned another step
         await eventually(lambda: len(bench.reported) == 2)
     assert len(web.requests) == 1
 
@@ -179,7 +178,6 @@ async def test_a_result_after_a_loss_is_reported(web):
     async with running(bench):
         bench.add([ended(ExecutionState.LOST)])
         await eventually(lambda: bench.reported)
-        bench.scheduler.runs["backup", GROUP].reports_sent = frozenset([ended().key])
         bench.scheduler.runs["backup", GROUP].put(ended())
         bench.add([ended()])
         await eventually(lambda: len(bench.reported) == 2)

@@ -39,7 +39,7 @@ def test_the_record_says_which_executions_were_reported():
     done, running = execution("n1", ExecutionState.SUCCESS), execution("n2")
     found = scheduler(running, done)
     found.inbox.archived.append(done)
-    found.inbox.reports_sent.add(done.key)
+    found.runs["job", 5].mark_reported(done)
     plan(found, NOW, 50)
     found.inbox.ended.append(ExecutionEnded(running.key, ExecutionState.SUCCESS, 6, 7, 0))
     record = plan(found, NOW, 50).runs["job", 5]
