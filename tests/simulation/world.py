@@ -449,7 +449,7 @@ class World:
             if kill.key in node.running:
                 node.killed.add(kill.key)
                 node.running[kill.key] = self.now if kill.force else min(node.running[kill.key], self.now + SECOND)
-        for execution, report in step.results:
+        for execution, report in (*step.results, *step.repeated_results):
             self._archive(execution)
             if report is not None:
                 self._record(execution.key)

@@ -13,7 +13,7 @@ import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory, KillExecution
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
-from dkronpy.core.planner.results import MAX_ERROR_CHARS, find_never_started, with_result
+from dkronpy.core.planner.results import MAX_ERROR_CHARS, adds_to_result, find_never_started, with_result
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history import contract
@@ -261,7 +261,7 @@ class HistoryWriter:
                 output.append((report.key, report.size))
                 continue
             record = records[report.key]
-            if record is not None and (record.state is ExecutionState.LOST or record == record.without_details):
+            if record is not None and adds_to_result(record, report):
                 executions.append(with_result(record, report))
             if (tail := _tail(report)) is not None:
                 chunks.append(tail)

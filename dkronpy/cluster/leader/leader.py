@@ -253,7 +253,7 @@ class Leader:
             self._last_decision_at = asyncio.get_running_loop().time()
         self.sessions.send_dispatches([self._with_larger_spool(dispatch) for dispatch in step.dispatches], sessions)
         self.sessions.send_kills(step.kills)
-        for execution, report in step.results:
+        for execution, report in (*step.results, *step.repeated_results):
             self._history.add_result(execution, report)
         for report in step.late_reports:
             self._history.add_late_report(report)

@@ -101,11 +101,13 @@ class Metrics:
                 counts[outcome, execution.reason] += execution.count
         for labels, count in counts.items():
             self.fires.labels(*labels).inc(count)
+        # A new leader learns the result of a check only from its repetition.
+        for execution, report in (*step.results, *step.repeated_results):
+            if execution.check and not is_trial(execution.job):
+                self.checks.add(execution, report.tail if report is not None and not report.tail_start else b"")
         for execution, report in step.results:
             if is_trial(execution.job):
                 continue
-            if execution.check:
-                self.checks.add(execution, report.tail if report is not None and not report.tail_start else b"")
             if execution.state.may_have_run:
                 for sink in self.sinks:
                     sink.record_execution(execution)

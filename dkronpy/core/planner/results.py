@@ -101,17 +101,14 @@ def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded,
                 execution = None
     if execution is None:
         step.late_reports.append(report)
-    elif (
-        execution.state.is_final
-        and execution != execution.without_details
-        and execution.state is not ExecutionState.LOST
-    ):
-        step.results.append((execution, report))  # The node has repeated its report.
+    elif execution.state.is_final and not adds_to_result(execution, report):
+        step.repeated_results.append((execution, report))
     else:
         returned = scheduler.runs[execution.job, execution.group].returned_chars if report.data else 0
         result = with_result(execution, report, returned_chars=returned, job_is_check=_is_check(scheduler, execution))
-        if execution.state.is_final:  # The execution was lost, or was stored without its details.
-            step.results.append((result, report))
+        if execution.state.is_final:
+            results = step.results if execution.state is ExecutionState.LOST else step.repeated_results
+            results.append((result, report))
             replace_execution(scheduler, step, result)
         else:
             end_execution(scheduler, step, result, now, report)
@@ -311,6 +308,15 @@ def remove_archived_runs(scheduler: SchedulerState, step: Step) -> None:
 
 
 # ---- Changes to a single execution.
+
+
+def adds_to_result(execution: Execution, report: ExecutionEnded) -> bool:
+    """Return whether a node's report adds anything to an ended execution: the details that it was stored without, or
+    the result of one that was lost. A node reports losses too, and may repeat them like any other result."""
+    if execution == execution.without_details:
+        return True
+    is_same_result = report.state is execution.state and report.finished == execution.finished
+    return execution.state is ExecutionState.LOST and not is_same_result
 
 
 def with_result(

@@ -155,6 +155,8 @@ class Step:
     kills: list[KillExecution] = field(default_factory=list)
     results: list[tuple[Execution, ExecutionEnded | None]] = field(default_factory=list)
     """Finished executions to write to the history, each with the node's report if there is one."""
+    repeated_results: list[tuple[Execution, ExecutionEnded]] = field(default_factory=list)
+    """Results that a node has sent again. The history may still lack them, but they have already been counted."""
     late_reports: list[ExecutionEnded] = field(default_factory=list)
     """Reports on executions that have left the store, or have gone to another node."""
     decided: list[Execution] = field(default_factory=list)
@@ -183,7 +185,7 @@ class Step:
     @property
     def is_empty(self) -> bool:
         """Whether there is nothing to commit and nothing to do."""
-        has_messages = self.dispatches or self.kills or self.results or self.late_reports
+        has_messages = self.dispatches or self.kills or self.results or self.repeated_results or self.late_reports
         return not (self.changes or self.cursor or has_messages or self.finished_ephemeral_jobs or self.purge)
 
     # Callers ask for as many changes as their decision usually makes: the run, the job's state, a handled request, …

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 
 from dkronpy.cluster.leader.held_results import MAX_OUTPUT_STALL_SECONDS
+from dkronpy.cluster.metrics.statsd import Statsd
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.storage.history.contract import HistoryError
 from tests.support.virtual_time import on_virtual_clocks
 from tests.support.waiting import eventually
 from tests.unit.cluster.leader.test_sessions import Bench, RecordingSession, leading
@@ -117,3 +120,28 @@ async def test_a_kill_reaches_a_node_that_returns_after_it_was_given_up(killed: 
         bench.leader.sessions.receive(session, messages.Inventory("spool", (messages.ExecutionStatus(key, 1, 0),)))
         await asyncio.sleep(1)
         assert (messages.KillExecution(key) in session.sent) is killed
+
+
+@pytest.mark.parametrize("state", [ExecutionState.FAILED, ExecutionState.LOST])
+@on_virtual_clocks
+async def test_a_result_that_its_node_repeats_counts_once(state, caplog):
+    """A node repeats its results in every new session, until the history has them."""
+    async with leading() as bench:
+        session, key = await dispatch(bench)
+        statsd = Mock(spec=Statsd)
+        bench.leader._resources.metrics.sinks = [statsd]
+        bench.history.broken = HistoryError("it is away")
+        result = messages.ExecutionEnded(key, state, 1, 2, error="the runner died")
+        bench.leader.sessions.receive(session, result)
+        await asyncio.sleep(1)
+        bench.leader.sessions.detach(session)
+        session = bench.attach(spool=None)
+        status = messages.ExecutionStatus(key, 1, 0, result)
+        bench.leader.sessions.receive(session, messages.Inventory("spool", (status,)))
+        await asyncio.sleep(1)
+        bench.history.broken = None
+        assert await stored_state(bench, key, 60) is state
+        assert any(key in sent.keys for sent in session.sent if isinstance(sent, messages.ResultsStored))
+        assert statsd.record_execution.call_count == 1
+        assert sum("the runner died" in message for message in caplog.messages) == 1
+        assert (await bench.history.get(*key)).replaced == ()

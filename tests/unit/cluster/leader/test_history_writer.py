@@ -45,6 +45,21 @@ async def test_a_late_result_replaces_a_loss_that_is_already_in_the_history() ->
     await asyncio.wait([running])
 
 
+async def test_a_loss_that_its_node_repeats_does_not_replace_itself():
+    history = MemoryHistory()
+    await history.open()
+    lost = Execution("job", 5, 1, "n1", ExecutionState.LOST, started=6, finished=50, error="the runner died")
+    await history.write([lost], [])
+    stored = asyncio.Queue()
+    writer = HistoryWriter(history, OutputFeed(), stored.put_nowait, AsyncMock(), lambda _: None)
+    writer.add_late_report(ExecutionEnded(lost.key, ExecutionState.LOST, 6, 50, error=lost.error))
+    running = asyncio.create_task(writer.run())
+    assert (await asyncio.wait_for(stored.get(), 10)).reported == [lost.key]
+    assert await history.get(*lost.key) == lost
+    running.cancel()
+    await asyncio.wait([running])
+
+
 @pytest.mark.parametrize("check", [False, True])
 async def test_a_late_result_of_a_check_sets_its_status(check: bool) -> None:
     history = MemoryHistory()
