@@ -244,8 +244,8 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
             continue  # The alerts need the state to close the job's open incidents.
         if state.trial and now < until + TRIAL_RETENTION_NS:
             continue
-        if state.settled and state.has_adopted_deletion and not scheduler.awaits_edit(name, now):
-            until = max(until, state.settled[-1])  # These fires ran before the leader saw the deletion.
+        if last_fire is not None and state.has_adopted_deletion and not scheduler.awaits_edit(name, now):
+            until = max(until, last_fire)  # These fires ran early, or before the leader saw the deletion.
         if all(min(run.group, run.decided_at) > until for run in scheduler.runs.of_job(name)):
             step.purge.append((name, until))
         else:

@@ -156,6 +156,21 @@ def test_early_fires_do_not_run_again_after_the_job_was_deleted_and_created_agai
     assert not world.store.states["job"].purge, "the first job's data should be deleted"
 
 
+def test_the_runs_that_started_early_are_deleted_with_their_job():
+    world = Clocked(1, faults=False)
+    world.clock_off = world.writes_ahead = 600 * SECOND
+    world.take_lead()
+    world.put(Job("job", 0, schedule="* * * * * *", tags={"node": "n1"}))
+    world.advance(5 * SECOND)
+    world.clock_off = world.writes_ahead = 0
+    world.advance(10 * SECOND)
+    assert any(group > world.now for _, group, _, _ in world.history)
+    world.delete("job")
+    world.advance(700 * SECOND)
+    assert "job" not in world.store.states
+    assert not world.history
+
+
 def order_and_die(world: World) -> None:
     """Let the leader die between its commit of an order and sending it."""
     carry_out = world._carry_out
