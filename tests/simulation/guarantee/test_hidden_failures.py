@@ -70,6 +70,16 @@ def test_an_urgent_job_that_is_blocked_pages_and_makes_the_broken_one_urgent():
     assert (world.news(), world.news("other")) == (["sync fails", "sync works"], ["publish fails", "publish works"])
 
 
+@pytest.mark.parametrize("notify", [NotifySettings(), URGENT])
+def test_the_first_dependent_of_a_job_that_is_already_broken_is_reported_as_blocked(notify):
+    world = hourly()
+    world.channel("other")
+    play(world, "sync", "x")
+    world.put(Job("publish", parent_job="sync", notify=replace(notify, to=("other",))))
+    play(world, "sync", "x")
+    assert (world.news(), world.news("other")) == (["sync fails"], ["publish fails"])
+
+
 def test_an_urgent_job_does_not_wait_for_the_patience_of_the_job_above():
     world = chain(URGENT, notify=NotifySettings(after="3"))
     play(world, "sync", "x")

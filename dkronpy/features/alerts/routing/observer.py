@@ -42,7 +42,7 @@ class AlertObserver(PlanObserver):
         if state.is_broken_or_flapping or was_notified or name in pending.open_jobs or name in pending.awaiting_success:
             pending.add((name,), scheduler.now)
         if job is not None and job.parents:  # a broken ancestor may block the job, or inherit its urgency
-            pending.add(sorted(one for one in pending.watched_jobs if one in scheduler.dependents), scheduler.now)
+            pending.add(sorted(scheduler.dependents.keys() & pending.open_jobs), scheduler.now)
         return state
 
     def on_started_late(self, state: JobState, job: Job, fire: TimeNs, group: int) -> JobState:
