@@ -783,6 +783,9 @@ def test_whatever_happens_people_end_up_knowing_what_is_broken(seed: int) -> Non
         world.run(rng.randrange(10 * MINUTE), tick=30 * SECOND)
     world.faults = False
     world.broken.clear()
+    if world.scheduler is not None:  # The last fault may have dropped a result, which its node then sends again.
+        for node in list(world.nodes.values()):
+            world.reconnect(node)
     for failing in (names[:3], []):
         world.failing = dict.fromkeys(failing, "")
         world.run(2 * HOUR, tick=2 * MINUTE)

@@ -54,6 +54,8 @@ class Attempt(NamedTuple):
     recorded: float
     ended_by: str
     cause: str
+    for_past: bool
+    """Whether it follows a backfill or a rerun. Like those, it waits for its turn and is never late."""
 
 
 class Message(NamedTuple):
@@ -184,7 +186,7 @@ class Checker:
             if one.started is not None and one.recorded > one.started + limits.expected:
                 yield Event(one.started + limits.expected, "long", one.run, by_hand, one.recorded)
             began = one.recorded if one.started is None else one.started
-            if not by_hand and one.number <= 1 and began > one.due + limits.grace:
+            if not (by_hand or one.for_past) and one.number <= 1 and began > one.due + limits.grace:
                 yield Event(one.due + limits.grace, "late", one.run, by_hand, began)
 
     def settings(self, job, time):

@@ -8,7 +8,7 @@ from tests.conftest import QUICK, seeds
 from tests.simulation.guarantee.checker import HOUR, Checker
 from tests.simulation.guarantee.week import Week
 
-RARE = (137, 148, 174, 267, 855, 921, 1008, 1449, 1502, 1518, 1945, 1989, 2221, 2530, 2616, 4155, 6652)
+RARE = (49, 137, 148, 174, 267, 855, 921, 1008, 1182, 1449, 1502, 1518, 1945, 1989, 2221, 2530, 2616, 4155, 6652)
 """Weeks in which features meet that seldom do."""
 
 

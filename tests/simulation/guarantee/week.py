@@ -323,9 +323,8 @@ class Week(Watched):
         started = one.started and seconds(one.started)
         words = one.state.value, str(one.reason), one.trigger.value
         times = seconds(one.fire), started, seconds(self.now)
-        self.log.attempts.setdefault(
-            one.key, Attempt(*one.key, *words, *times, one.ended_by, self._causes.get(one.key, ""))
-        )
+        details = one.ended_by, self._causes.get(one.key, ""), getattr(one, "is_for_past", False)
+        self.log.attempts.setdefault(one.key, Attempt(*one.key, *words, *times, *details))
 
     def _unsent(self):
         silenced = self.alerts.pending.is_silenced
