@@ -101,7 +101,7 @@ class Metrics:
                 counts[outcome, execution.reason] += execution.count
         for labels, count in counts.items():
             self.fires.labels(*labels).inc(count)
-        # A new leader learns the result of a check only from its repetition.
+        # Repeated results update the checks too, because an earlier leader may have received the original.
         for execution, report in (*step.results, *step.repeated_results):
             if execution.check and not is_trial(execution.job):
                 self.checks.add(execution, report.tail if report is not None and not report.tail_start else b"")
