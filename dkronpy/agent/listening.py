@@ -52,6 +52,7 @@ async def listen(
         shutdown_timeout=1.0,
         logger=_server_log,
         max_field_size=MAX_HEADER_BYTES,
+        max_line_size=MAX_HEADER_BYTES,  # A URL may name a whole page of jobs, whose letters may need escapes.
     )
     await runner.setup()
     stack.push_async_callback(runner.cleanup)

@@ -107,6 +107,17 @@ def test_find_jobs_by_words_and_by_what_they_share(dashboard: Dashboard) -> None
     browser.until("!document.querySelector('td .name')")
 
 
+def test_a_full_page_of_long_names_in_another_alphabet(dashboard: Dashboard) -> None:
+    """The page names all its jobs in several URLs, where each of these letters takes six bytes."""
+    names = [f"ночная-выгрузка-заказов-из-магазина-на-склад-{number}" for number in range(50)]
+    for name in names:
+        dashboard.job(name, schedule="@manually")
+    dashboard.open("/jobs?q=выгрузка")
+    dashboard.browser.until("document.querySelectorAll('td .told').length === 50")
+    for name in names:
+        dashboard.delete(name)
+
+
 def test_act_on_a_job_in_its_row(dashboard: Dashboard) -> None:
     browser = dashboard.browser
     dashboard.job("row-one", "sleep 600", schedule="@every 1h", tags={"server": "true:1"})

@@ -157,6 +157,7 @@ def test_a_new_job_runs_on_one_node_and_solved_errors_go(dashboard: Dashboard) -
     shows_no_error(browser)
 
     dashboard.open("/edit/paste-one?at=notify")
+    browser.click("dialog button", "Leave")
     browser.find(".in-words.bell", "Notifies")
     place = "return document.querySelector('.escalation').getBoundingClientRect().top + scrollY"
     before = browser.script(place)
