@@ -1683,6 +1683,7 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
         '410': {$ref: '#/components/responses/NoLongerThere'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '421': {$ref: '#/components/responses/Misdirected'}
@@ -2832,6 +2833,7 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
         '410': {$ref: '#/components/responses/NoLongerThere'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '421': {$ref: '#/components/responses/Misdirected'}
@@ -3403,6 +3405,7 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
         '410':
           description: The link has expired or has been used.
           content:
@@ -5725,7 +5728,7 @@ components:
       headers: {Allow: {required: true, schema: {type: string}}}
       content: *problem
     Conflict:
-      description: The job has dependents, a directory on the servers defines the job or concurrency group, the execution has already ended, or the cluster stands by.
+      description: The job has dependents, a shadow or external job was asked to run, a directory on the servers defines the job or concurrency group, the execution has already ended, or the cluster stands by.
       content: *problem
     PreconditionFailed:
       description: The job has changed since it was read, or already exists.

@@ -154,7 +154,7 @@ class LinkRoutes(ContextResource, tag="links"):
         page = _PAGE_TEMPLATE.format(job=escape(name), once=once, expires=expires, description=escape(link.description))
         return Response(text=page, content_type="text/html", headers=PAGE_HEADERS)
 
-    @route(f"POST {RUN_LINK_PATH}", Permission.NOTHING, replay=_respond_used)
+    @route(f"POST {RUN_LINK_PATH}", Permission.NOTHING, errors=[409], replay=_respond_used)
     async def use_link(self, request: Request, name: JobName, token: PathText) -> JsonResponse[UsedLinkSchema]:
         """Run the link's job. Needs no token, and ignores the body.
 

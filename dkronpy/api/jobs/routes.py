@@ -206,8 +206,8 @@ class JobRoutes(ContextResource, tag="jobs"):
         written = await self._catalog.jobs.change(name, toggle, by=author_of(request), expect=expect)
         return self._respond(request, written, status=200)
 
-    @route("POST /v1/jobs/{job}", Permission.RUN, replay=_replay_run, operation_id="runJobShort")
-    @route("POST /v1/jobs/{job}/run", Permission.RUN, replay=_replay_run)
+    @route("POST /v1/jobs/{job}", Permission.RUN, errors=[409], replay=_replay_run, operation_id="runJobShort")
+    @route("POST /v1/jobs/{job}/run", Permission.RUN, errors=[409], replay=_replay_run)
     async def run_job(self, request: Request, stored: ExistingJob, data: _TriggerBody) -> _TriggeredJob:
         """Run the job now, even if it is disabled, or at a later time. Returns before the run has started.
 

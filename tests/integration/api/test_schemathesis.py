@@ -26,6 +26,12 @@ CHECKS = (
     "unsupported_method",
     "allow_header_conformance",
 )
+WITHOUT_COUNTING = """
+[[operations]]
+include-operation-id = "addExecutions"
+parameters = { "query.count" = "false" }
+"""
+"""Only a leader counts imported executions. This node has none, so it would rightly answer with 503."""
 
 
 @pytest.fixture
@@ -47,7 +53,7 @@ def test_all_answers_are_documented(tmp_path: Path, port: int, known: bool) -> N
     config = tmp_path / "schemathesis.toml"
     names = ", ".join(f'"job{number}"' for number in range(JOBS))
     parameters = f'[parameters]\n"path.job" = [{names}]\n"path.execution" = "{GROUP}-1-{NODE}"\n' if known else ""
-    config.write_text(parameters)
+    config.write_text(parameters + WITHOUT_COUNTING)
     command = [
         str(Path(sys.executable).with_name("schemathesis")),
         f"--config-file={config}",

@@ -56,6 +56,7 @@ from dkronpy.storage.history.contract import History
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.store.contract import Delete, Operation, Put, Store
 from dkronpy.storage.store.embedded.store import SqliteStore
+from dkronpy.util.net.requests import MAX_HEADER_BYTES
 from tests.support.agents.host import fake_host
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
@@ -344,7 +345,7 @@ async def _serve(directory: Path, port: int, jobs: int) -> None:
                 await node.finish(run, b"some output\n")
             else:
                 await node.fly(run)
-        runner = web.AppRunner(node.app, access_log=None)
+        runner = web.AppRunner(node.app, access_log=None, max_line_size=MAX_HEADER_BYTES)
         await runner.setup()
         await web.TCPSite(runner, "127.0.0.1", port).start()
         print(runner.addresses[0][1], flush=True)  # noqa: T201 - the caller waits for this line
