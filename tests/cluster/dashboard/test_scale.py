@@ -26,12 +26,23 @@ SECONDS_OPEN = 3600 if FULL else 300
 WEIGHT = 200_000
 """Bytes of the first load, compressed."""
 ONE_OF_EACH = ("/jobs?page=150", "/jobs/job-00042", "/runs?status=failed", "/timeline", "/nodes/node1")
-NEWEST = "document.querySelector('.table .name').innerText"
 HOLD_TIMERS = """
 const later = setTimeout;
 window.timers = [];
 window.setTimeout = (action, delay) => (delay >= 1000 ? -timers.push(action) : later(action, delay));
 """
+UPDATE = """
+const [times, done] = arguments;
+const newest = () => document.querySelector('.table .name').innerText;
+(async () => {
+  for (let time = 0; time < times; time++) {
+    for (const shown = newest(); newest() === shown; await new Promise((wake) => setTimeout(wake, 20))) {
+      timers.splice(0).forEach((action) => action());
+    }
+  }
+})().then(done);
+"""
+"""The page does the waiting, because it keeps the result of each of the driver's scripts, which looks like a leak."""
 PASS_SECONDS = """
 const [seconds, done] = arguments;
 (async () => {
@@ -107,9 +118,7 @@ def open_runs(origin: str, browser: Browser) -> None:
 
 def update(browser: Browser, times: int) -> None:
     """Let the list reload without its pauses, until it has shown a new run so many times."""
-    for _ in range(times):
-        shown = browser.script(f"return {NEWEST}")
-        browser.until(f"timers.splice(0).forEach((action) => action()), {NEWEST} !== {shown!r}")
+    browser.driver.execute_async_script(UPDATE, times)
 
 
 def memory_at_rest(browser: Browser) -> tuple[int, int]:
@@ -132,7 +141,8 @@ def test_a_page_that_is_left_open_needs_no_more_memory(large: str, browser: Brow
         update(browser, 1)
     update(browser, 5)  # the browser compiles the code that it runs often
     before, nodes_before = memory_at_rest(browser)
-    update(browser, UPDATES)
+    for _ in range(UPDATES // 50):
+        update(browser, 50)
     after, nodes_after = memory_at_rest(browser)
     record_property("heap and nodes", [(before, nodes_before), (after, nodes_after)])
     assert after - before < 1_000_000, f"{before:,} bytes became {after:,}"
