@@ -31,8 +31,8 @@ _MIN_FREE_BYTES: Final = 128 << 20
 """etcd reserves two files of 64 MB for its log."""
 LOAD_BYTES_PER_SECOND: Final = 1 << 20
 """The rate at which even a slow etcd loads or receives its data."""
-MEMBER_MISMATCH_MESSAGE: Final = "member count is unequal"
-"""A new etcd logs this if a peer lists more or fewer members than the new etcd was started with."""
+MEMBER_MISMATCH_MESSAGE: Final = "error validating peerURLs"
+"""A new etcd logs this if a peer lists other members, or other addresses, than the new etcd was started with."""
 MEMBER_REMOVED_MESSAGE: Final = "permanently removed"
 _MARKER_VARIABLE: Final = "DKRON_OWN_ETCD"
 """An environment variable that distinguishes an etcd that an agent has started from any other process."""

@@ -50,8 +50,9 @@ async def test_asks_again_if_its_seat_was_taken_back() -> None:
     assert "membership was revoked" in await server.run()
 
 
-async def test_asks_again_if_the_members_have_changed() -> None:
-    server = joining("discovery failed: error validating peerURLs {…}: member count is unequal")
+@pytest.mark.parametrize("change", ["member count is unequal", "PeerURLs: no match found for existing member (…)"])
+async def test_asks_again_if_the_members_or_their_addresses_have_changed(change: str) -> None:
+    server = joining(f"discovery failed: error validating peerURLs {{…}}: {change}")
     assert "other members than it expected" in await server.run()
 
 
