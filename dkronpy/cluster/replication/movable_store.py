@@ -50,6 +50,10 @@ class MovableStore(Store):
     def has_backend(self) -> bool:
         return self._store is not None
 
+    @property
+    def has_costly_commits(self) -> bool:
+        return self._store is not None and self._store.has_costly_commits
+
     def set_backend(self, store: Store | None, offset: int = 0) -> Store | None:
         """Switch to an open store, whose revisions get `offset` added. Return the previous store, still open."""
         previous = self._store

@@ -27,6 +27,7 @@ from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
+from dkronpy.storage.store.group_commit import CommitGrouper
 
 # ---- Errors.
 
@@ -163,6 +164,7 @@ class Writer:
 
     def __init__(self, store: Store, mirror: Mirror, now: Now, hooks: Sequence[WriteHooks] = ()) -> None:
         self._store = store
+        self._grouper = CommitGrouper(store)
         self._mirror = mirror
         self._keys = mirror.keys
         self._now = now
@@ -260,12 +262,12 @@ class Writer:
         in an empty store. So a commit with only such guards is also guarded by the leader's epoch record, which is
         never deleted."""
         if self._mirror.epoch is None or any(each.revision for each in guards):
-            return await self._store.commit(guards, operations)
+            return await self._grouper.commit(guards, operations)
         key = self._keys.epoch()
         revision = self._mirror.epoch.revision
         while True:
             try:
-                return await self._store.commit([*guards, Guard(key, revision)], operations)
+                return await self._grouper.commit([*guards, Guard(key, revision)], operations)
             except contract.StoreConflictError as conflict:
                 if conflict.key != key:
                     raise

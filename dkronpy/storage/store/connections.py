@@ -267,23 +267,30 @@ class CommitTasks:
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[int]] = set()
 
-    async def run(self, commit: Coroutine[Any, Any, int]) -> int:
-        """Return the commit's revision, or raise its error."""
+    def start(self, commit: Coroutine[Any, Any, int]) -> asyncio.Task[int]:
         task = asyncio.create_task(commit)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
-        try:
-            # Unlike `await task`, this doesn't cancel the commit when the caller is cancelled.
-            await asyncio.wait([task])
-        except asyncio.CancelledError:
-            task.add_done_callback(_log_unexpected_error)
-            raise
-        return task.result()
+        return task
+
+    async def run(self, commit: Coroutine[Any, Any, int]) -> int:
+        """Return the commit's revision, or raise its error."""
+        return await wait_for_commit(self.start(commit))
 
     async def finish(self) -> None:
         """Wait until all commits have ended."""
         if self._tasks:
             await asyncio.wait(self._tasks)
+
+
+async def wait_for_commit(task: asyncio.Task[int]) -> int:
+    """Like `await task`, but don't cancel the commit when the caller is cancelled."""
+    try:
+        await asyncio.wait([task])
+    except asyncio.CancelledError:
+        task.add_done_callback(_log_unexpected_error)
+        raise
+    return task.result()
 
 
 def _log_unexpected_error(task: asyncio.Task[int]) -> None:

@@ -125,14 +125,18 @@ def is_leader_step(operations: Sequence[Operation]) -> bool:
     return bool(operations) and isinstance(operations[-1], CursorMove)
 
 
+def commit_bytes(guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
+    """Return the size of a commit's keys and values. Raises ValueError if a key is not valid Unicode."""
+    keys = "".join([part.key for part in (*guards, *operations)])
+    return len(keys.encode()) + sum([len(operation.value) for operation in operations if isinstance(operation, Put)])
+
+
 def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_parts: int = MAX_COMMIT_PARTS) -> None:
     """Raise CommitTooLargeError if a commit exceeds the limits. Raise ValueError if two of its operations have the same
     key, or a key is not valid Unicode."""
     if (parts := len(guards) + len(operations)) > max_parts:
         raise CommitTooLargeError(f"a commit may have at most {max_parts} guards and operations; this one has {parts}")
-    keys = [operation.key for operation in operations]
-    size = len("".join([*keys, *[guard.key for guard in guards]]).encode())
-    size += sum([len(operation.value) for operation in operations if isinstance(operation, Put)])
+    size = commit_bytes(guards, operations)
     max_bytes = MAX_COMMIT_BYTES
     if is_leader_step(operations):
         max_bytes += _BYTES_PER_EXTRA_PART * (max_parts - MAX_COMMIT_PARTS)
@@ -140,7 +144,7 @@ def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_par
         largest = max((o for o in operations if isinstance(o, Put)), key=lambda put: len(put.value), default=None)
         detail = "" if largest is None else f", {len(largest.value)} of them in {largest.key}"
         raise CommitTooLargeError(f"a commit may have at most {max_bytes} bytes; this one has {size}{detail}")
-    if len(set(keys)) != len(keys):
+    if len({operation.key for operation in operations}) != len(operations):
         raise ValueError("a commit names a key twice")
 
 
@@ -150,6 +154,11 @@ class Store(ABC):
     max_parts: int = MAX_COMMIT_PARTS
     """The maximum number of guards plus operations in one commit, at least `MAX_COMMIT_PARTS`. It is known once the
     store is open, but may fall later. A commit that exceeds it raises CommitTooLargeError."""
+
+    @property
+    def has_costly_commits(self) -> bool:
+        """Whether callers should group their concurrent commits, because the store replicates each one separately."""
+        return False
 
     @abstractmethod
     async def open(self) -> None:

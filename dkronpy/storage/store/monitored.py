@@ -43,6 +43,10 @@ class MonitoredStore(Store):
         """The duration of the store's current outage, or 0 if the store works."""
         return 0.0 if self.failure is None else self._clock() - self._failing_since
 
+    @property
+    def has_costly_commits(self) -> bool:
+        return self._store.has_costly_commits
+
     async def open(self) -> None:
         await self._store.open()
         self.max_parts = self._store.max_parts

@@ -89,6 +89,10 @@ class MemoryStore(Store):
         self._feed: ChangeFeed | None = None
         self._accepted: set[asyncio.Task[int]] = set()
 
+    @property
+    def has_costly_commits(self) -> bool:
+        return True  # Simulations then group commits, as servers on etcd do.
+
     async def open(self) -> None:
         self.connect()
 

@@ -142,6 +142,10 @@ class ArchivedStore(Store):
         self._prefix = keys.audit_event("")
         self._archive = archive
 
+    @property
+    def has_costly_commits(self) -> bool:
+        return self._store.has_costly_commits
+
     async def open(self) -> None:
         await self._store.open()
 

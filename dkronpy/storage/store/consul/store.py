@@ -42,6 +42,10 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         self._written_revision = 0
         """The newest revision of this store's own commits."""
 
+    @property
+    def has_costly_commits(self) -> bool:
+        return True
+
     async def _connect(self, cleanup: AsyncExitStack) -> ConsulLog:
         tls = create_tls_context("Consul", self._access, reloading_context) if self._tls else None
         endpoints = ConsulEndpoints(self._addresses, tls=tls, token=self._access.password, seconds=self._access.timeout)

@@ -60,6 +60,10 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         self._shared_lengths: dict[str, int] = {}
         """For the prefix of each large listing, how many leading characters the keys of its last page shared."""
 
+    @property
+    def has_costly_commits(self) -> bool:
+        return True
+
     async def _connect(self, cleanup: AsyncExitStack) -> EtcdEndpoints:
         endpoints = EtcdEndpoints(self._addresses, self._access, tls=self._tls)
         cleanup.push_async_callback(endpoints.close)

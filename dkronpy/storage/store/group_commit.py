@@ -1,0 +1,99 @@
+"""Lets concurrent, independent commits share one commit of the store. In etcd and Consul, a commit costs every member
+and every server's watch much more than a few additional keys do."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.connections import CommitTasks, wait_for_commit
+from dkronpy.storage.store.contract import Guard, Operation, Store
+from dkronpy.util.tasks import wait_for_event
+
+MAX_WAIT_SECONDS: Final = 0.02
+"""How long a group waits for earlier commits. A commit that hangs must not hold up the others."""
+_REFUSALS: Final = (contract.StoreConflictError, contract.CommitTooLargeError, contract.StoreFullError, ValueError)
+"""The errors that one commit can cause for its whole group. Nothing was written then."""
+
+
+class CommitGrouper:
+    """Sends a commit at once if it is large or none is in flight. Otherwise it joins the group that is sent next."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._in_flight = 0
+        self._next: tuple[_Group, asyncio.Task[int]] | None = None
+        """The group that accepts more commits, and the task that will send it."""
+        self._tasks = CommitTasks()
+
+    async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
+        """Do what `Store.commit` does, except that commits of other keys may get the same revision."""
+        is_small = len(guards) + len(operations) <= self._store.max_parts // 2
+        if is_small and (self._in_flight or self._next) and self._store.has_costly_commits:
+            group, sending = self._join_group(guards, operations)
+            try:
+                return await wait_for_commit(sending)
+            except _REFUSALS:
+                if group.members == 1:
+                    raise
+        return await self._send(guards, operations)
+
+    def _join_group(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> tuple[_Group, asyncio.Task[int]]:
+        size = contract.commit_bytes(guards, operations)
+        if self._next is None or not self._next[0].accepts(guards, operations, size, self._store.max_parts):
+            self._release_next_group()
+            group = _Group()
+            self._next = group, self._tasks.start(self._send_when_due(group))
+        self._next[0].add(guards, operations, size)
+        return self._next
+
+    def _release_next_group(self) -> None:
+        if self._next is not None:
+            self._next[0].is_due.set()
+
+    async def _send_when_due(self, group: _Group) -> int:
+        try:
+            await wait_for_event(group.is_due, MAX_WAIT_SECONDS)
+        finally:
+            if self._next is not None and self._next[0] is group:
+                self._next = None
+        return await self._send([*group.guards.values()], group.operations)
+
+    async def _send(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
+        self._in_flight += 1
+        try:
+            return await self._store.commit(guards, operations)
+        finally:
+            self._in_flight -= 1
+            if not self._in_flight:
+                self._release_next_group()
+
+
+@dataclass(slots=True)
+class _Group:
+    """Commits that have the same effect together as one after another."""
+
+    members: int = 0
+    guards: dict[str, Guard] = field(default_factory=dict)
+    operations: list[Operation] = field(default_factory=list)
+    is_due: asyncio.Event = field(default_factory=asyncio.Event)
+    _written_keys: set[str] = field(default_factory=set)
+    _bytes: int = 0
+
+    def accepts(self, guards: Sequence[Guard], operations: Sequence[Operation], size: int, max_parts: int) -> bool:
+        return (
+            len(self.guards) + len(self.operations) + len(guards) + len(operations) <= max_parts
+            and self._bytes + size <= contract.MAX_COMMIT_BYTES
+            and self._written_keys.isdisjoint([part.key for part in (*guards, *operations)])
+            and all(self.guards.get(guard.key, guard) == guard for guard in guards)
+        )
+
+    def add(self, guards: Sequence[Guard], operations: Sequence[Operation], size: int) -> None:
+        self.members += 1
+        self.guards |= {guard.key: guard for guard in guards}
+        self.operations += operations
+        self._written_keys.update([operation.key for operation in operations])
+        self._bytes += size
