@@ -16,7 +16,7 @@ import sqlite3
 import sys
 import tempfile
 import time
-from collections.abc import Generator
+from collections.abc import Generator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
 from statistics import median
@@ -30,7 +30,7 @@ from bench.cluster import limit_time, prepared, wait_until_healthy
 from bench.usage import bare_call_seconds, processes, processor_seconds, proportional_mb
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
-from tests.support.agents.cluster import ClusterNode
+from tests.support.agents.cluster import Cluster
 from tests.support.callbacks import Call, callback_job, receiving
 from tests.support.storage.databases import MariaDb, MongoDb, Postgres
 from tests.support.storage.stores import SERVERS
@@ -90,6 +90,10 @@ async def print_totals(created: int, calls: list[Call]) -> None:
     print(f"{created:,} jobs created, {len(called):,} called, {len(calls) - len(called)} of them twice")
 
 
+def print_costs(created: int, used: Mapping[str, float]) -> None:
+    print("processor for each job:", ", ".join(f"{name} {each / created * 1e6:,.0f} µs" for name, each in used.items()))
+
+
 async def measure(server: Agent, url: str, calls: list[Call], rate: int, seconds: int) -> None:
     named = processes(server.process.pid, server.data)
     before = processor_seconds(named)
@@ -108,11 +112,14 @@ async def measure(server: Agent, url: str, calls: list[Call], rate: int, seconds
         print(" ".join(f"{value:10,.0f}" for value in row.values()), flush=True)
     created = creating.result()
     await print_totals(created, calls)
-    used = processor_seconds(named) - before
-    print("processor for each job:", ", ".join(f"{name} {each / created * 1e6:,.0f} µs" for name, each in used.items()))
+    print_costs(created, processor_seconds(named) - before)
 
 
-async def measure_cluster(leader: ClusterNode, url: str, calls: list[Call], rate: int, seconds: int) -> None:
+async def measure_cluster(cluster: Cluster, url: str, calls: list[Call], rate: int, seconds: int) -> None:
+    leader = cluster.wait_for_leader()
+    named = {server.pid: "leader" if server is leader else "followers" for server in cluster.servers}
+    named |= {server.etcd_pid: "their etcds" for server in cluster.servers if server.etcd_port}
+    before = processor_seconds(named)
     creating = asyncio.create_task(create(leader.http_addr, url, rate, seconds))
     begun = time.time()
     async with aiohttp.ClientSession(f"http://{leader.http_addr}", raise_for_status=True) as session:
@@ -123,6 +130,7 @@ async def measure_cluster(leader: ClusterNode, url: str, calls: list[Call], rate
             memory = f"the leader takes {proportional_mb(leader.pid):.0f} MB"
             print(f"{time.time() - begun:4.0f} s: {len(calls):,} calls, {jobs:,} jobs exist, {memory}", flush=True)
     await print_totals(creating.result(), calls)
+    print_costs(creating.result(), processor_seconds(named) - before)
 
 
 @contextmanager
@@ -154,7 +162,7 @@ def main() -> None:
             with prepared(options.cluster, options=settings, members=1) as (cluster, outside):
                 cluster.start()
                 wait_until_healthy(cluster, outside)
-                asyncio.run(measure_cluster(cluster.wait_for_leader(), url, calls, options.rate, options.seconds))
+                asyncio.run(measure_cluster(cluster, url, calls, options.rate, options.seconds))
         else:
             with agent(*SHORT_RETENTION) as server:
                 asyncio.run(measure(server, url, calls, options.rate, options.seconds))
