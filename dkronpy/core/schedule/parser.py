@@ -202,7 +202,8 @@ def _parse_named(name: str, rest: str, timezone: Zone) -> Schedule:
         case "@after":
             time, separator, grace = rest.partition("<")
             if not separator:
-                raise ScheduleError(f"@after needs a limit for late starts: write @after {rest or _EXAMPLE_TIME} <PT2H")
+                example = rest if has_offset(rest) else _to_rfc3339(rest, timezone) or _EXAMPLE_TIME
+                raise ScheduleError(f"@after needs a limit for late starts: write @after {example} <PT2H")
             at = _parse_at_time(name, time.strip(), timezone, f" <{grace.strip()}")
             return OneTimeSchedule(at, _parse_grace(grace.strip()), timezone)
         case _ if rest and name in _ALL_NAMES:

@@ -157,6 +157,7 @@ def test_nothing_fires_beyond_64_bits():
         ("@at 1969-12-31T23:59:59Z", "1970"),
         ("@at 2263-01-01T00:00:00Z", "2262"),
         ("@after 2027-01-01T00:00:00Z", "write @after 2027-01-01T00:00:00Z <PT2H"),
+        ("@after 10m", "write @after 2050-01-01T00:00:00Z <PT2H"),
         ("@after 2027-01-01T00:00:00Z <P", "ISO 8601"),
         ("@after 2027-01-01T00:00:00Z <P1M", "ISO 8601"),
         ("@after 2027-01-01T00:00:00Z <2h", "write PT2H"),
