@@ -43,7 +43,8 @@ async def create(session: aiohttp.ClientSession, servers: Sequence[ClusterNode],
             with suppress(aiohttp.ClientError, TimeoutError):
                 async with session.post(url, json=job, headers=headers) as response:
                     if response.status != 503:
-                        assert response.ok, await response.text()
+                        # 410 means that an earlier attempt has created the job, which has already deleted itself.
+                        assert response.ok or response.status == 410, await response.text()
                         return
             await asyncio.sleep(0.05)
 
