@@ -16,7 +16,7 @@ from dkronpy.util.tasks import wait_for_event
 MAX_WAIT_SECONDS: Final = 0.02
 """How long a group waits for earlier commits. A commit that hangs must not hold up the others."""
 _REFUSALS: Final = (contract.StoreConflictError, contract.CommitTooLargeError, contract.StoreFullError, ValueError)
-"""The errors that one commit can cause for its whole group. Nothing was written then."""
+"""The errors that one commit can cause for its whole group. Nothing is written then, and each is sent alone."""
 
 
 class CommitGrouper:
@@ -25,40 +25,40 @@ class CommitGrouper:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._in_flight = 0
-        self._next: tuple[_Group, asyncio.Task[int]] | None = None
-        """The group that accepts more commits, and the task that will send it."""
+        self._next: _Group | None = None
+        """The group that still accepts commits."""
         self._tasks = CommitTasks()
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         """Do what `Store.commit` does, except that commits of other keys may get the same revision."""
         is_small = len(guards) + len(operations) <= self._store.max_parts // 2
         if is_small and (self._in_flight or self._next) and self._store.has_costly_commits:
-            group, sending = self._join_group(guards, operations)
+            group = self._join_group(guards, operations)
             try:
-                return await wait_for_commit(sending)
+                return await wait_for_commit(group.sending)
             except _REFUSALS:
                 if group.members == 1:
                     raise
         return await self._send(guards, operations)
 
-    def _join_group(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> tuple[_Group, asyncio.Task[int]]:
+    def _join_group(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> _Group:
         size = contract.commit_bytes(guards, operations)
-        if self._next is None or not self._next[0].accepts(guards, operations, size, self._store.max_parts):
+        if self._next is None or not self._next.accepts(guards, operations, size, self._store.max_parts):
             self._release_next_group()
-            group = _Group()
-            self._next = group, self._tasks.start(self._send_when_due(group))
-        self._next[0].add(guards, operations, size)
+            self._next = _Group()
+            self._next.sending = self._tasks.start(self._send_when_due(self._next))
+        self._next.add(guards, operations, size)
         return self._next
 
     def _release_next_group(self) -> None:
         if self._next is not None:
-            self._next[0].is_due.set()
+            self._next.is_due.set()
 
     async def _send_when_due(self, group: _Group) -> int:
         try:
             await wait_for_event(group.is_due, MAX_WAIT_SECONDS)
         finally:
-            if self._next is not None and self._next[0] is group:
+            if self._next is group:
                 self._next = None
         return await self._send([*group.guards.values()], group.operations)
 
@@ -72,10 +72,11 @@ class CommitGrouper:
                 self._release_next_group()
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class _Group:
     """Commits that have the same effect together as one after another."""
 
+    sending: asyncio.Task[int] = field(init=False)
     members: int = 0
     guards: dict[str, Guard] = field(default_factory=dict)
     operations: list[Operation] = field(default_factory=list)

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+
+from msgspec.structs import replace
+
 from dkronpy.core.model.job import Edit
 from dkronpy.core.model.job_state import JobState
 from dkronpy.storage.catalog.keys import encode
@@ -42,3 +46,11 @@ async def test_a_deletion_that_the_mirror_has_not_seen_yet() -> None:
         data.commit([], [edit, state])
         assert (await jobs.put(JOB, by="me")).job.value.since == AHEAD + 1
         assert store.listings == 1
+
+
+async def test_jobs_that_are_created_at_once_share_commits() -> None:
+    async with server(data := MemoryData()) as (_, mirror, jobs):
+        written = await asyncio.gather(*(jobs.put(replace(JOB, name=name), by="me") for name in "abcdeb"))
+        assert [result.created for result in written] == [True] * 5 + [False]
+        assert [result.job for result in written] == [mirror.jobs[name] for name in "abcdeb"]
+        assert data.revision == 2

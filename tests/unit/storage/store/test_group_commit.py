@@ -7,16 +7,23 @@ import random
 
 import pytest
 
+from dkronpy.cluster.replication.movable_store import MovableStore
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.writers.audit import ArchivedStore
 from dkronpy.storage.store.contract import (
     MAX_COMMIT_BYTES,
     Delete,
     Guard,
     OutcomeUnknownError,
     Put,
+    StoreAccess,
     StoreConflictError,
     StoreFullError,
 )
+from dkronpy.storage.store.embedded.store import SqliteStore
+from dkronpy.storage.store.etcd.store import EtcdStore
 from dkronpy.storage.store.group_commit import CommitGrouper
+from dkronpy.storage.store.monitored import MonitoredStore
 from tests.support.storage.memory_store import Fault, MemoryStore
 
 
@@ -155,3 +162,11 @@ async def test_concurrent_transfers_between_counters_keep_their_sum(seed: int) -
     await asyncio.gather(*(transfer() for _ in range(8)))
     assert {key: int(entry.value) for key, entry in store.data.entries.items()} == expected
     assert max(map(len, store.sent)) > 2
+
+
+def test_the_wrappers_of_a_servers_store_follow_its_backend(tmp_path) -> None:
+    movable = MovableStore()
+    store = ArchivedStore(MonitoredStore(movable), Keys("dkron", ()), lambda *_: None)
+    for backend in (SqliteStore(tmp_path / "store.db"), EtcdStore(StoreAccess(["127.0.0.1:2379"])), None):
+        movable.set_backend(backend)
+        assert store.has_costly_commits == isinstance(backend, EtcdStore)
