@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager
+from itertools import pairwise
 from typing import NamedTuple
 
 from tests.support.loop_thread import loop_thread
@@ -55,6 +56,11 @@ def receiving(on_call: Callable[[Call], None], body: bytes = b"ok") -> Generator
 
     with loop_thread() as thread:
         yield f"http://{HOST}:{thread.run(listen()).sockets[0].getsockname()[1]}"
+
+
+def longest_silence(calls: Sequence[Call]) -> float:
+    """Return the longest time between two consecutive calls, in seconds."""
+    return max(later.at - earlier.at for earlier, later in pairwise(calls))
 
 
 def callback_job(name: str, schedule: str, url: str) -> dict[str, object]:

@@ -16,11 +16,11 @@ from dkronpy.util.tasks import wait_for_event
 MAX_WAIT_SECONDS: Final = 0.02
 """How long a group waits for earlier commits. A commit that hangs must not hold up the others."""
 _REFUSALS: Final = (contract.StoreConflictError, contract.CommitTooLargeError, contract.StoreFullError, ValueError)
-"""The errors that one commit can cause for its whole group. Nothing is written then, and each is sent alone."""
+"""Errors that a single member can cause. Nothing has been written, so each member is then retried on its own."""
 
 
 class CommitGrouper:
-    """Sends a commit at once if it is large or none is in flight. Otherwise it joins the group that is sent next."""
+    """Groups small commits that arrive while another commit is in flight. All other commits are sent at once."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -30,7 +30,7 @@ class CommitGrouper:
         self._tasks = CommitTasks()
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        """Do what `Store.commit` does, except that commits of other keys may get the same revision."""
+        """Do what `Store.commit` does, except that concurrent commits to different keys may share a revision."""
         is_small = len(guards) + len(operations) <= self._store.max_parts // 2
         if is_small and (self._in_flight or self._next) and self._store.has_costly_commits:
             group = self._join_group(guards, operations)
@@ -74,7 +74,7 @@ class CommitGrouper:
 
 @dataclass(slots=True, eq=False)
 class _Group:
-    """Commits that have the same effect together as one after another."""
+    """Commits that have the same effect whether they are applied together or one after another."""
 
     sending: asyncio.Task[int] = field(init=False)
     members: int = 0

@@ -9,7 +9,6 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from itertools import pairwise
 
 import pytest
 
@@ -20,7 +19,7 @@ from tests.cluster.failover.own_store.test_faults import machine_killed
 from tests.cluster.failover.test_faults import all_killed, etcd_killed, rolling_restart, stop_leader
 from tests.conftest import FULL, sample
 from tests.support.agents.cluster import LATEST, Cluster, Verdict
-from tests.support.callbacks import Call, callback_job, receiving
+from tests.support.callbacks import Call, callback_job, longest_silence, receiving
 from tests.support.machine import measured
 from tests.support.processes import SECOND
 from tests.support.storage.etcd import Etcd
@@ -84,8 +83,7 @@ def test_each_call_arrives_once(
     per_job = Counter(job for job, _ in keys)
     missed = [(job, SECONDS - per_job[job]) for job, _ in due if per_job[job] != SECONDS]
     doubled = [(job, count) for (job, _), count in keys.items() if count > 1]
-    silence = max(later.at - earlier.at for earlier, later in pairwise(calls))
-    table[f"{JOBS} calls/s, {name}"] = [Verdict(missed, doubled, len(calls), silence, machine)]
+    table[f"{JOBS} calls/s, {name}"] = [Verdict(missed, doubled, len(calls), longest_silence(calls), machine)]
     assert (missed, doubled) == ([], [])
 
 

@@ -22,7 +22,7 @@ from tests.cluster.failover.own_store.test_faults import all_killed, two_killed
 from tests.cluster.failover.test_load import FAULTS as LOAD_FAULTS
 from tests.conftest import FULL, sample
 from tests.support.agents.cluster import LATEST, Cluster, ClusterNode, Verdict
-from tests.support.callbacks import Call, callback_job, receiving
+from tests.support.callbacks import Call, callback_job, longest_silence, receiving
 from tests.support.machine import measured
 from tests.support.processes import SECOND
 from tests.support.waiting import until
@@ -36,14 +36,14 @@ FAULTS = LOAD_FAULTS | {"two machines killed": (two_killed, None), "all machines
 
 
 async def create(session: aiohttp.ClientSession, servers: Sequence[ClusterNode], job: dict) -> None:
-    """Repeat the request with the same Idempotency-Key, at one server after another, until one confirms it."""
+    """Send the request to each server in turn, with the same Idempotency-Key, until one confirms it."""
     async with asyncio.timeout(LATEST):
         for server in itertools.cycle(servers):
             url, headers = f"http://{server.http_addr}/v1/jobs", {"Idempotency-Key": job["name"]}
             with suppress(aiohttp.ClientError, TimeoutError):
                 async with session.post(url, json=job, headers=headers) as response:
                     if response.status != 503:
-                        # 410 means that an earlier attempt has created the job, which has already deleted itself.
+                        # 410 means that an earlier attempt created the job, which has since deleted itself.
                         assert response.ok or response.status == 410, await response.text()
                         return
             await asyncio.sleep(0.05)
@@ -91,6 +91,5 @@ def test_each_job_is_called_once_and_deleted(
     counts = Counter(call.job for call in calls)
     missed = [(job, 1) for job in names if job not in counts]
     doubled = [(job, count) for job, count in counts.items() if count > 1]
-    silence = max(later.at - earlier.at for earlier, later in itertools.pairwise(calls))
-    table[f"one-time jobs, {name}"] = [Verdict(missed, doubled, len(calls), silence, machine)]
+    table[f"one-time jobs, {name}"] = [Verdict(missed, doubled, len(calls), longest_silence(calls), machine)]
     assert (missed, doubled) == ([], [])
