@@ -86,6 +86,15 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         page = pairs[first : first + limit]
         return Page(tuple(map(_to_entry, page)), head.modify_index, len(pairs) > first + limit)
 
+    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+        endpoints = self._require_open().endpoints
+        found: dict[str, Sequence[StoreEntry]] = {}
+        for start in range(0, len(prefixes), contract.MAX_COMMIT_PARTS):
+            found |= await _read_listings(endpoints, prefixes[start : start + contract.MAX_COMMIT_PARTS])
+        # The token may hide a prefix that looks empty. Only a separate listing detects that.
+        not_empty = {prefix: entries for prefix, entries in found.items() if entries}
+        return await contract.complete_listings(self, prefixes, not_empty)
+
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         contract.check_size(guards, operations)
         return await self._commits.run(self._transact(self._require_open(), guards, operations))
@@ -217,6 +226,15 @@ async def _read_entries(
         else:
             return {entry.key: entry for entry in map(_to_entry, pairs)}
     return {}
+
+
+async def _read_listings(endpoints: ConsulEndpoints, prefixes: Sequence[str]) -> dict[str, list[StoreEntry]]:
+    """Read the keys under each prefix that the token may read. The prefixes must fit into one transaction."""
+    pairs = await transactions.read(endpoints, *(Op("get-tree", _DATA_PREFIX + prefix) for prefix in prefixes))
+    # Consul joins the listings, so a key appears once for each of its prefixes.
+    entries = {entry.key: entry for entry in map(_to_entry, pairs)}
+    keys = sorted(entries)
+    return {prefix: [entries[key] for key in keys if key.startswith(prefix)] for prefix in prefixes}
 
 
 def _to_entry(pair: KvPair) -> StoreEntry:

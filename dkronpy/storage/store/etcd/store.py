@@ -40,8 +40,6 @@ T = TypeVar("T", rpc.RangeResponse, rpc.TxnResponse)
 MAX_TRANSACTION_OPERATIONS = 128
 """The number of operations that etcd allows in a transaction, unless its --max-txn-ops is lower."""
 MIN_VERSION = (3, 4)
-SHORT_LISTING_KEYS = 16
-"""Listings of up to this many keys share a transaction, whose answer is then no larger than a page."""
 LARGE_LISTING_KEYS = 50_000
 
 
@@ -95,12 +93,13 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         return [_to_entry(response.kvs[0]) if response.kvs else None for response in responses]
 
     async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
-        ranges = map(prefix_range, prefixes)
-        requests = [rpc.RangeRequest(key=first, range_end=end, limit=SHORT_LISTING_KEYS) for first, end in ranges]
-        responses = dict(zip(prefixes, await self._read_ranges(requests), strict=True))
-        longer = [prefix for prefix, response in responses.items() if response.more]
-        found = dict(zip(longer, await super().list_each(longer), strict=True))
-        return [found[prefix] if prefix in found else [*map(_to_entry, responses[prefix].kvs)] for prefix in prefixes]
+        requests = [
+            rpc.RangeRequest(key=first, range_end=end, limit=contract.SHORT_LISTING_KEYS)
+            for first, end in map(prefix_range, prefixes)
+        ]
+        responses = zip(prefixes, await self._read_ranges(requests), strict=True)
+        short = {prefix: [*map(_to_entry, response.kvs)] for prefix, response in responses if not response.more}
+        return await contract.complete_listings(self, prefixes, short)
 
     async def _read_ranges(self, ranges: Sequence[rpc.RangeRequest]) -> Sequence[rpc.RangeResponse]:
         """Read many ranges in few transactions."""

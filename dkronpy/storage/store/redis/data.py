@@ -89,23 +89,27 @@ redis.call('HSET', state, 'revision', id, 'bytes', bytes)
 return revision
 """
 
-PAGE_SCRIPT: Final = """
--- ARGV: the range for ZRANGEBYLEX, the number of keys. Returns the revision, whether more keys follow, and the keys
--- and values, each after its length.
+PAGES_SCRIPT: Final = """
+-- ARGV: the number of keys in a page; the two ends of each page's range for ZRANGEBYLEX. Returns the revision and the
+-- pages. A page says whether more keys follow, and has the keys and values, each after its length.
 local entries, order, state = unpack(KEYS)
-local keys = redis.call('ZRANGEBYLEX', order, ARGV[1], ARGV[2], 'LIMIT', 0, ARGV[3] + 1)
-local more = #keys > tonumber(ARGV[3])
-if more then keys[#keys] = nil end
-local packed = {}
-for first = 1, #keys, 1000 do
-  local last = math.min(first + 999, #keys)
-  for n, value in ipairs(redis.call('HMGET', entries, unpack(keys, first, last))) do
-    local key = keys[first + n - 1]
-    packed[#packed + 1] = struct.pack('>I4', #key) .. key .. struct.pack('>I4', #value)
-    packed[#packed + 1] = value
+local pages = {}
+for at = 2, #ARGV, 2 do
+  local keys = redis.call('ZRANGEBYLEX', order, ARGV[at], ARGV[at + 1], 'LIMIT', 0, ARGV[1] + 1)
+  local more = #keys > tonumber(ARGV[1])
+  if more then keys[#keys] = nil end
+  local packed = {}
+  for first = 1, #keys, 1000 do
+    local last = math.min(first + 999, #keys)
+    for n, value in ipairs(redis.call('HMGET', entries, unpack(keys, first, last))) do
+      local key = keys[first + n - 1]
+      packed[#packed + 1] = struct.pack('>I4', #key) .. key .. struct.pack('>I4', #value)
+      packed[#packed + 1] = value
+    end
   end
+  pages[#pages + 1] = {more and 1 or 0, table.concat(packed)}
 end
-return {redis.call('HGET', state, 'revision') or '0', more and 1 or 0, table.concat(packed)}
+return {redis.call('HGET', state, 'revision') or '0', pages}
 """
 
 
@@ -120,12 +124,13 @@ def commit_arguments(guards: Sequence[Guard], operations: Sequence[Operation]) -
     return command
 
 
-def page_arguments(prefix: str, after: str, limit: int) -> Command:
-    """Return the keys and arguments of `PAGE_SCRIPT`. The byte 255 ends the range, because UTF-8 never uses it."""
-    start = prefix.encode()
+def pages_arguments(prefixes: Sequence[str], after: str, limit: int) -> Command:
+    """Return the keys and arguments of `PAGES_SCRIPT`. The byte 255 ends a range, because UTF-8 never uses it."""
+    command: list[str | bytes | int] = [3, ENTRIES_KEY, ORDER_KEY, STATE_KEY, limit]
     after_key = after.encode()
-    first = b"(" + after_key if after_key >= start else b"[" + start
-    return [3, ENTRIES_KEY, ORDER_KEY, STATE_KEY, first, b"(" + start + b"\xff", limit]
+    for start in map(str.encode, prefixes):
+        command += (b"(" + after_key if after_key >= start else b"[" + start, b"(" + start + b"\xff")
+    return command
 
 
 def decode_stream_entry(entry: tuple[bytes, tuple[bytes, bytes]]) -> tuple[int, tuple[StoreEvent, ...]]:

@@ -18,7 +18,7 @@ from redis.exceptions import AuthenticationError, BusyLoadingError, RedisError, 
 from dkronpy.storage.store import connections
 from dkronpy.storage.store.connections import CallFailureKind, Failover
 from dkronpy.storage.store.contract import OutcomeUnknownError, StoreAccess, StoreError, StoreUnavailableError
-from dkronpy.storage.store.redis.data import COMMIT_SCRIPT, PAGE_SCRIPT, STATE_KEY, Command
+from dkronpy.storage.store.redis.data import COMMIT_SCRIPT, PAGES_SCRIPT, STATE_KEY, Command
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.tls.outgoing import client_context
 
@@ -249,7 +249,7 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
             reason = find_server_problem(await fetch_info(pipeline, self._timeout))
             if reason is not None:
                 raise StoreUnavailableError(reason)
-            for script in (COMMIT_SCRIPT, PAGE_SCRIPT):
+            for script in (COMMIT_SCRIPT, PAGES_SCRIPT):
                 await pipeline.call("SCRIPT LOAD", script, seconds=self._timeout)
             await pipeline.call("HGET", STATE_KEY, "revision", seconds=self._timeout)
         except BaseException:

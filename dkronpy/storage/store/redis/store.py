@@ -65,9 +65,18 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
         return None if stored is None else data.decode_entry(key, stored)
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
-        command = script_call(data.PAGE_SCRIPT, data.page_arguments(prefix, after, limit))
-        revision, more, packed = await self._require_open().read(command)
-        return Page(data.decode_page(packed), int(revision), bool(more))
+        [page] = await self._read_pages([prefix], after, limit)
+        return page
+
+    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+        pages = await self._read_pages(prefixes, "", contract.SHORT_LISTING_KEYS)
+        short = {prefix: page.entries for prefix, page in zip(prefixes, pages, strict=True) if not page.more}
+        return await contract.complete_listings(self, prefixes, short)
+
+    async def _read_pages(self, prefixes: Sequence[str], after: str, limit: int) -> Sequence[Page]:
+        command = script_call(data.PAGES_SCRIPT, data.pages_arguments(prefixes, after, limit))
+        revision, pages = await self._require_open().read(command)
+        return [Page(data.decode_page(packed), int(revision), bool(more)) for more, packed in pages]
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         contract.check_size(guards, operations, self.max_parts)

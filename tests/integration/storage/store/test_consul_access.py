@@ -215,6 +215,8 @@ class TestTokens:
             with pytest.raises(StoreUnavailableError, match=r"denied.*'dkronpy/.*token.*write"):
                 await store.list("")
             if "keys/jobs/b".startswith(hidden):
+                with pytest.raises(StoreUnavailableError, match=r"denied.*'dkronpy/.*token.*write"):
+                    await store.list_each(["large", "jobs/b"])
                 with pytest.raises(StoreUnavailableError, match=r"denied.*'dkronpy/keys/jobs/b'.*token"):
                     await store.get("jobs/b")
                 with pytest.raises(StoreUnavailableError, match="Consul denied access to 'dkronpy/keys/jobs/b'"):
