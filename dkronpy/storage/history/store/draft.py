@@ -45,21 +45,32 @@ class CommitDraft:
 
     def change(self, old: Execution | None, new: Execution | None) -> None:
         """Replace the record `old` with `new`, and update the indexes and counters. None means no record."""
-        indexed = self._keys.index_keys(new) if new else set[str]()
-        before = self._keys.index_keys(old) if old else set[str]()
-        for key in before - indexed:
-            self._add_operation(Delete(key))
         if new:
+            indexed = self._keys.index_keys(new)
+            before = self._keys.index_keys(old) if old else set[str]()
+            for key in before - indexed:
+                self._add_operation(Delete(key))
             self._put_record(new, self._keys.record(new.key), encode_record(new), indexed - before)
-        elif old:
-            self._add_operation(Delete(self._keys.record(old.key)))
-            if old.state.may_have_run:
-                self.delete_output(old.key)
-        if old:
-            self.totals[old.state] = self.totals.get(old.state, 0) - 1
-            if new:
+            if old:
+                self.totals[old.state] = self.totals.get(old.state, 0) - 1
                 self._count_day(old, -1)
-        self.changes.append((old, new))
+            self.changes.append((old, new))
+        elif old:
+            self.delete_index_and_output(old)
+            self.delete_record(old)
+
+    def delete_index_and_output(self, old: Execution) -> None:
+        """Do the first half of a deletion, which changes no counters."""
+        for key in self._keys.index_keys(old):
+            self._add_operation(Delete(key))
+        if old.state.may_have_run:
+            self.delete_output(old.key)
+
+    def delete_record(self, old: Execution) -> None:
+        """Do the second half of a deletion."""
+        self._add_operation(Delete(self._keys.record(old.key)))
+        self.totals[old.state] = self.totals.get(old.state, 0) - 1
+        self.changes.append((old, None))
 
     def insert(self, new: Execution, max_parts: int) -> bool:
         """Add a record that is probably new. If its key exists, the commit will fail. Return False, and add nothing, if

@@ -75,13 +75,14 @@ _MAX_PARALLEL_READS = 8
 async def delete(writer: StoreHistoryWriter, jobs: Mapping[str, TimeNs]) -> int:
     """Delete the executions of each job as `History.delete` does, and return their number."""
     by_job = await writer.load_each(list(jobs))
-    deleted = 0
+    deleted: list[Execution] = []
     for job, records in by_job.items():
         to_delete = [record for record in records.oldest_first() if is_deleted_until(record, jobs[job])]
-        await writer.change(records.remove(to_delete))
-        deleted += len(to_delete)
+        records.remove(to_delete)
+        deleted += to_delete
+    await writer.delete(deleted)
     await _flush_and_summarize(writer, by_job)
-    return deleted
+    return len(deleted)
 
 
 async def rewrite(writer: StoreHistoryWriter, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:

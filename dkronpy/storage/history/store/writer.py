@@ -2,7 +2,10 @@
 
 There is one writer at a time. It first changes the fencing key, and guards every commit with that key's revision. So
 the writer's caches stay valid until another writer takes over, and a commit with an unknown outcome can't succeed after
-a takeover. Most records are new and need no read, because a guard fails if the record already exists."""
+a takeover. Most records are new and need no read, because a guard fails if the record already exists.
+
+A commit that adds or deletes records also writes the new values of the counters, so these commits must follow one
+another. That limits the writer's rate, which is why outputs and index keys go into parallel commits where possible."""
 
 from __future__ import annotations
 
@@ -32,10 +35,12 @@ from dkronpy.storage.history.store.keys import (
     encode_counter,
 )
 from dkronpy.storage.store.contract import Guard, OutcomeUnknownError, Put, Store, StoreConflictError, list_all
+from dkronpy.util.tasks import run_for_each
 
 _MAX_CACHED_OUTPUTS: Final = 256
 """The outputs of running executions are cached, so that appending a chunk needs no read."""
 _PAGE_ENTRIES: Final = 500
+_MAX_PARALLEL_COMMITS: Final = 4
 
 
 class StoreHistoryWriter:
@@ -141,6 +146,18 @@ class StoreHistoryWriter:
                 draft.change(old, new)
             await self._add(draft)
 
+    async def delete(self, records: Sequence[Execution]) -> None:
+        """Delete executions in fewer consecutive commits than `change` needs. After an error, they must be deleted
+        again, because a record may have lost its output and index keys. The last ones may wait for `flush`."""
+        first_halves = [CommitDraft(self._keys) for _ in records]
+        for step, record in zip(first_halves, records, strict=True):
+            step.delete_index_and_output(record)
+        await self._add_independent(first_halves)
+        for record in records:
+            step = CommitDraft(self._keys)
+            step.delete_record(record)
+            await self._add(step)
+
     async def set_merge_limit(self, job: str, group: int) -> None:
         draft = CommitDraft(self._keys)
         draft.set_merge_limit(job, group)
@@ -177,8 +194,10 @@ class StoreHistoryWriter:
         """Commit the waiting changes."""
         draft = self._draft
         self._draft = CommitDraft(self._keys)
-        if not draft.operations:
-            return
+        if draft.operations:
+            await self._commit(draft)
+
+    async def _commit(self, draft: CommitDraft) -> None:
         totals = self._totals.copy()
         totals.update(draft.totals)
         days = {date: counts.plus(await self._get_day(date)) for date, counts in draft.days.items()}
@@ -192,7 +211,7 @@ class StoreHistoryWriter:
             self.superseded = True
             raise
         except StoreConflictError as conflict:
-            self.superseded = conflict.key == self._keys.writer
+            self.superseded |= conflict.key == self._keys.writer
             raise
         self._totals = totals
         self._days |= days
@@ -210,6 +229,19 @@ class StoreHistoryWriter:
             await self.flush()
         self._draft.add(step)
 
+    async def _add_independent(self, steps: Iterable[CommitDraft]) -> None:
+        """Add steps that change different keys and no counters. If they fill several commits, send those now."""
+        drafts = [CommitDraft(self._keys)]
+        for step in steps:
+            if not drafts[-1].has_room_for(step, self._store.max_parts):
+                drafts.append(CommitDraft(self._keys))
+            drafts[-1].add(step)
+        if len(drafts) == 1:
+            await self._add(drafts[0])
+        else:
+            await self.flush()
+            await run_for_each(drafts, self._commit, _MAX_PARALLEL_COMMITS)
+
     async def _write_output(self, chunks: Sequence[OutputChunk], *, read_first: bool) -> None:
         """Write output, which comes before the records so that a record's output always exists. Without `read_first`,
         assume that an output is new if its first bytes arrive."""
@@ -220,13 +252,13 @@ class StoreHistoryWriter:
         unread = [key for key, offset in first_offsets.items() if key not in outputs and (read_first or offset > 0)]
         stored = await self._store.get_all([self._keys.output(key) for key in unread])
         outputs |= {key: decode_output(entry.value) if entry else () for key, entry in zip(unread, stored, strict=True)}
+        new_keys = first_offsets.keys() - outputs.keys()
         for chunk in chunks:
-            key = chunk.key
-            step = CommitDraft(self._keys)
-            segments = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, self._output_limit)
-            step.put_output(key, segments, must_be_new=key not in outputs)
-            outputs[key] = segments
-            await self._add(step)
+            outputs[chunk.key] = with_chunk(outputs.get(chunk.key, ()), chunk.offset, chunk.data, self._output_limit)
+        steps = {key: CommitDraft(self._keys) for key in outputs}
+        for key, step in steps.items():
+            step.put_output(key, outputs[key], must_be_new=key in new_keys)
+        await self._add_independent(steps.values())
 
     def _update_summaries(self, changes: Iterable[ExecutionChange]) -> None:
         for old, new in changes:

@@ -20,7 +20,7 @@ from tests.support.storage.etcd import Etcd
 from tests.support.storage.memory_store import Fault, MemoryData, MemoryStore
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Sequence
+    from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
     from pathlib import Path
 
     from dkronpy.storage.store.contract import Guard, Operation
@@ -55,6 +55,18 @@ class Commits:
 
 async def everything(history: StoreHistory) -> list[Execution]:
     return list((await history.query(ExecutionQuery(), limit=10_000)).executions)
+
+
+async def repeat(work: Callable[[], Awaitable[object]]) -> list[HistoryError]:
+    """Repeat work until it succeeds, as the leader does, and return its failures."""
+    failures: list[HistoryError] = []
+    while True:
+        try:
+            await work()
+        except HistoryError as error:
+            failures.append(error)
+        else:
+            return failures
 
 
 async def test_output_from_other_servers_does_not_disturb_the_leader() -> None:
@@ -154,15 +166,7 @@ async def test_recovers_from_a_failure_of_any_commit(at: int, fault: Fault) -> N
             while await history.prune(RetentionPolicy(6), now=T0):
                 pass
 
-        failures: list[HistoryError] = []
-        for work in (lambda: history.write([*runs, *fires], output), prune):
-            while True:
-                try:
-                    await work()
-                except HistoryError as error:
-                    failures.append(error)
-                else:
-                    break
+        failures = [*await repeat(lambda: history.write([*runs, *fires], output)), *await repeat(prune)]
         assert [type(error) for error in failures] == [HistoryFullError if fault is Fault.FULL else HistoryError]
         found = await everything(history)
         assert [e.group - T0 for e in found] == [*range(111, 105, -1), 100, *range(29, 23, -1)]
@@ -172,6 +176,64 @@ async def test_recovers_from_a_failure_of_any_commit(at: int, fault: Fault) -> N
         assert len([key for key in data.entries if key.startswith("dkron:history/output/")]) == 5
         indexed = [key for key in data.entries if key.startswith(("dkron:history/states/", "dkron:history/nodes/"))]
         assert len(indexed) == 2 * len(found)
+
+
+@pytest.mark.parametrize("fault", [Fault.UNAVAILABLE, Fault.LOST, Fault.UNANSWERED, Fault.FULL])
+async def test_recovers_from_a_failure_of_any_of_the_parallel_commits(fault: Fault) -> None:
+    runs = [ran(f"job{n}", T0 + n) for n in range(70)]
+    kept, deleted = runs[:5], runs[5:]
+
+    async def keys_after(commits: Commits) -> tuple[set[str], int]:
+        """Return the keys that remain after writing and deleting the runs, and the number of failures."""
+        async with opened(store := MemoryStore(fault=commits)) as history:
+            failures = await repeat(lambda: history.write(runs, [piece(run, 0, b"text") for run in runs]))
+            outputs = await history.read_tails([run.key for run in runs], tail=9)
+            assert [output.data for output in outputs.values()] == [b"text"] * len(runs)
+            failures += await repeat(lambda: history.delete_many({run.job: T0 + DAY for run in deleted}))
+            assert await everything(history) == kept[::-1]
+            assert await history.count(ExecutionQuery()) == len(kept)
+            assert await history.daily_counts(1, today=TODAY) == [DayCount(TODAY, len(runs), 0)]
+        return set(store.data.entries), len(failures)
+
+    expected, _ = await keys_after(undisturbed := Commits())
+    assert not [key for key in expected if "job69" in key]
+    for at in range(1, len(undisturbed.sizes) + 1):
+        assert await keys_after(Commits(at, fault)) == (expected, 1), f"commit {at} failed"
+
+
+async def test_only_commits_with_counters_wait_for_each_other() -> None:
+    rounds: list[int] = []  # How many commits were sent without an answer between them.
+
+    class Store(MemoryStore):
+        is_answered = True
+
+        async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
+            rounds.append(1 if self.is_answered else rounds.pop() + 1)
+            self.is_answered = False
+            try:
+                return await super().commit(guards, operations)
+            finally:
+                self.is_answered = True
+
+    async with opened(Store()) as history:
+        await history.write([ran("first", T0)], [])
+        runs = [ran(f"job{n}", T0 + n) for n in range(70)]
+        rounds.clear()
+        await history.write(runs, [piece(run, 0, b"text") for run in runs])
+        assert rounds == [3, 1, 1, 1, 1, 1]
+        rounds.clear()
+        await history.delete_many({run.job: T0 + DAY for run in runs})
+        assert rounds == [4, 1, 1]
+
+
+async def test_a_deleted_job_keeps_the_output_of_its_later_runs() -> None:
+    async with opened(MemoryStore()) as history:
+        runs = [ran("a", T0 + n) for n in range(60)]
+        await history.write(runs, [piece(run, 0, b"text") for run in runs])
+        assert await history.delete("a", until=T0 + 49) == 50
+        assert await everything(history) == runs[:49:-1]
+        outputs = await history.read_tails([run.key for run in runs], tail=9)
+        assert [output.data for output in outputs.values()] == [b""] * 50 + [b"text"] * 10
 
 
 async def test_jobs_that_keep_running_do_not_keep_others_from_being_pruned() -> None:
