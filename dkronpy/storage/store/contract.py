@@ -159,7 +159,7 @@ class Store(ABC):
 
     @property
     def has_costly_commits(self) -> bool:
-        """Whether callers should group their concurrent commits, because the store replicates each one separately."""
+        """Whether callers should group their concurrent commits, because the store logs each one separately."""
         return False
 
     @abstractmethod

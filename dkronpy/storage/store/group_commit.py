@@ -1,5 +1,5 @@
-"""Lets concurrent, independent commits share one commit of the store. In etcd and Consul, a commit costs every member
-and every server's watch much more than a few additional keys do."""
+"""Lets concurrent, independent commits share one commit of the store. In etcd, Consul and Redis, a commit costs the
+store and every server's watch much more than a few additional keys do."""
 
 from __future__ import annotations
 

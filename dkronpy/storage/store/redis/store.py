@@ -51,6 +51,10 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
         self._written_revision = 0
         """The newest revision of this store's own commits."""
 
+    @property
+    def has_costly_commits(self) -> bool:
+        return True
+
     async def _connect(self, cleanup: AsyncExitStack) -> _RedisReader:
         endpoints = RedisEndpoints(self._addresses, self._access, tls=self._tls)
         cleanup.push_async_callback(endpoints.close)
