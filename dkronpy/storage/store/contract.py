@@ -21,7 +21,7 @@ from dkronpy.util.tasks import run_for_each
 MAX_BACKGROUND_REQUESTS = 16
 """How many requests bulk work may have in flight. This leaves room for the leader's commits in a connection pool."""
 SHORT_LISTING_KEYS = 16
-"""In `list_each`, listings of up to this many keys can share a request, whose answer is about as large as a page."""
+"""Listings of up to this many keys can share a request, whose answer is then no larger than a page."""
 MAX_COMMIT_PARTS = 60
 """The number of guards plus operations in one commit that every store accepts. Consul allows 64, DynamoDB 100."""
 MAX_COMMIT_BYTES = 350_000
@@ -187,7 +187,19 @@ class Store(ABC):
     async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
         """Return what `list_all` returns for each of a few hundred prefixes, in their order. Raises
         StoreUnavailableError."""
-        return await complete_listings(self, prefixes, {})
+        batches = [prefixes[start : start + MAX_COMMIT_PARTS] for start in range(0, len(prefixes), MAX_COMMIT_PARTS)]
+        listings: dict[str, Sequence[StoreEntry]] = {}
+        for found in await run_for_each(batches, self._list_together, MAX_BACKGROUND_REQUESTS):
+            listings |= found
+        missing = [prefix for prefix in prefixes if prefix not in listings]
+        separate = await run_for_each(missing, lambda prefix: list_all(self, prefix), MAX_BACKGROUND_REQUESTS)
+        listings |= zip(missing, separate, strict=True)
+        return [listings[prefix] for prefix in prefixes]
+
+    async def _list_together(self, prefixes: Sequence[str]) -> Mapping[str, Sequence[StoreEntry]]:
+        """List up to `MAX_COMMIT_PARTS` prefixes in one request, if the backend can. Return only the listings that are
+        certainly complete, by prefix. `list_each` reads the others one by one."""
+        return {}
 
     @abstractmethod
     def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:
@@ -226,16 +238,6 @@ async def list_all(store: Store, prefix: str, *, after: str = "", page_size: int
     """Return all entries under `prefix` whose keys follow `after`. They may be read at different revisions."""
     pages = list_pages(store, prefix, after=after, page_size=page_size)
     return [entry async for page in pages for entry in page.entries]
-
-
-async def complete_listings(
-    store: Store, prefixes: Sequence[str], known: Mapping[str, Sequence[StoreEntry]]
-) -> list[Sequence[StoreEntry]]:
-    """Return what `Store.list_each` returns. The listings that are not already `known` are read one by one."""
-    missing = [prefix for prefix in prefixes if prefix not in known]
-    listings = await run_for_each(missing, lambda prefix: list_all(store, prefix), MAX_BACKGROUND_REQUESTS)
-    by_prefix = {**known, **dict(zip(missing, listings, strict=True))}
-    return [by_prefix[prefix] for prefix in prefixes]
 
 
 def key_bytes(key: str) -> int:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import random
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from typing import Final
 
@@ -86,14 +86,14 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         page = pairs[first : first + limit]
         return Page(tuple(map(_to_entry, page)), head.modify_index, len(pairs) > first + limit)
 
-    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
-        endpoints = self._require_open().endpoints
-        found: dict[str, Sequence[StoreEntry]] = {}
-        for start in range(0, len(prefixes), contract.MAX_COMMIT_PARTS):
-            found |= await _read_listings(endpoints, prefixes[start : start + contract.MAX_COMMIT_PARTS])
-        # The token may hide a prefix that looks empty. Only a separate listing detects that.
-        not_empty = {prefix: entries for prefix, entries in found.items() if entries}
-        return await contract.complete_listings(self, prefixes, not_empty)
+    async def _list_together(self, prefixes: Sequence[str]) -> Mapping[str, Sequence[StoreEntry]]:
+        trees = [Op("get-tree", _DATA_PREFIX + prefix) for prefix in prefixes]
+        pairs = await transactions.read(self._require_open().endpoints, *trees)
+        # Consul concatenates the listings, so a key appears once for each of its prefixes.
+        entries = sorted({pair.key: _to_entry(pair) for pair in pairs}.values(), key=lambda entry: entry.key)
+        listings = {prefix: [entry for entry in entries if entry.key.startswith(prefix)] for prefix in prefixes}
+        # A listing also looks empty if the token may not read it, which only `list` detects.
+        return {prefix: listing for prefix, listing in listings.items() if listing}
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         contract.check_size(guards, operations)
@@ -226,15 +226,6 @@ async def _read_entries(
         else:
             return {entry.key: entry for entry in map(_to_entry, pairs)}
     return {}
-
-
-async def _read_listings(endpoints: ConsulEndpoints, prefixes: Sequence[str]) -> dict[str, list[StoreEntry]]:
-    """Read the keys under each prefix that the token may read. The prefixes must fit into one transaction."""
-    pairs = await transactions.read(endpoints, *(Op("get-tree", _DATA_PREFIX + prefix) for prefix in prefixes))
-    # Consul joins the listings, so a key appears once for each of its prefixes.
-    entries = {entry.key: entry for entry in map(_to_entry, pairs)}
-    keys = sorted(entries)
-    return {prefix: [entries[key] for key in keys if key.startswith(prefix)] for prefix in prefixes}
 
 
 def _to_entry(pair: KvPair) -> StoreEntry:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, suppress
 from functools import partial
 from os.path import commonprefix
@@ -92,14 +92,13 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         responses = await self._read_ranges([rpc.RangeRequest(key=key.encode()) for key in keys])
         return [_to_entry(response.kvs[0]) if response.kvs else None for response in responses]
 
-    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+    async def _list_together(self, prefixes: Sequence[str]) -> Mapping[str, Sequence[StoreEntry]]:
         requests = [
             rpc.RangeRequest(key=first, range_end=end, limit=contract.SHORT_LISTING_KEYS)
             for first, end in map(prefix_range, prefixes)
         ]
         responses = zip(prefixes, await self._read_ranges(requests), strict=True)
-        short = {prefix: [*map(_to_entry, response.kvs)] for prefix, response in responses if not response.more}
-        return await contract.complete_listings(self, prefixes, short)
+        return {prefix: [*map(_to_entry, response.kvs)] for prefix, response in responses if not response.more}
 
     async def _read_ranges(self, ranges: Sequence[rpc.RangeRequest]) -> Sequence[rpc.RangeResponse]:
         """Read many ranges in few transactions."""

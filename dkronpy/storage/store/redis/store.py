@@ -7,7 +7,7 @@ watches. Redis answers once its append-only file is as safe as it is configured 
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AsyncExitStack
 from typing import Any
 
@@ -72,10 +72,9 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
         [page] = await self._read_pages([prefix], after, limit)
         return page
 
-    async def list_each(self, prefixes: Sequence[str]) -> Sequence[Sequence[StoreEntry]]:
+    async def _list_together(self, prefixes: Sequence[str]) -> Mapping[str, Sequence[StoreEntry]]:
         pages = await self._read_pages(prefixes, "", contract.SHORT_LISTING_KEYS)
-        short = {prefix: page.entries for prefix, page in zip(prefixes, pages, strict=True) if not page.more}
-        return await contract.complete_listings(self, prefixes, short)
+        return {prefix: page.entries for prefix, page in zip(prefixes, pages, strict=True) if not page.more}
 
     async def _read_pages(self, prefixes: Sequence[str], after: str, limit: int) -> Sequence[Page]:
         command = script_call(data.PAGES_SCRIPT, data.pages_arguments(prefixes, after, limit))
