@@ -41,6 +41,9 @@ _MAX_CACHED_OUTPUTS: Final = 256
 """The outputs of running executions are cached, so that appending a chunk needs no read."""
 _PAGE_ENTRIES: Final = 500
 _MAX_PARALLEL_COMMITS: Final = 4
+"""Further commits would compete with the leader's own, and delay runs."""
+_RECORDS_PER_DELETION: Final = 250
+"""The commits for this many records are built at once, which must not block the event loop for long."""
 
 
 class StoreHistoryWriter:
@@ -149,14 +152,16 @@ class StoreHistoryWriter:
     async def delete(self, records: Sequence[Execution]) -> None:
         """Delete executions in fewer consecutive commits than `change` needs. After an error, they must be deleted
         again, because a record may have lost its output and index keys. The last ones may wait for `flush`."""
-        first_halves = [CommitDraft(self._keys) for _ in records]
-        for step, record in zip(first_halves, records, strict=True):
-            step.delete_index_and_output(record)
-        await self._add_independent(first_halves)
-        for record in records:
-            step = CommitDraft(self._keys)
-            step.delete_record(record)
-            await self._add(step)
+        for start in range(0, len(records), _RECORDS_PER_DELETION):
+            batch = records[start : start + _RECORDS_PER_DELETION]
+            first_halves = [CommitDraft(self._keys) for _ in batch]
+            for step, record in zip(first_halves, batch, strict=True):
+                step.delete_index_and_output(record)
+            await self._add_independent(first_halves)
+            for record in batch:
+                step = CommitDraft(self._keys)
+                step.delete_record(record)
+                await self._add(step)
 
     async def set_merge_limit(self, job: str, group: int) -> None:
         draft = CommitDraft(self._keys)

@@ -228,12 +228,12 @@ async def test_only_commits_with_counters_wait_for_each_other() -> None:
 
 async def test_a_deleted_job_keeps_the_output_of_its_later_runs() -> None:
     async with opened(MemoryStore()) as history:
-        runs = [ran("a", T0 + n) for n in range(60)]
+        runs = [ran("a", T0 + n) for n in range(310)]
         await history.write(runs, [piece(run, 0, b"text") for run in runs])
-        assert await history.delete("a", until=T0 + 49) == 50
-        assert await everything(history) == runs[:49:-1]
+        assert await history.delete("a", until=T0 + 299) == 300
+        assert await everything(history) == runs[:299:-1]
         outputs = await history.read_tails([run.key for run in runs], tail=9)
-        assert [output.data for output in outputs.values()] == [b""] * 50 + [b"text"] * 10
+        assert [output.data for output in outputs.values()] == [b""] * 300 + [b"text"] * 10
 
 
 async def test_jobs_that_keep_running_do_not_keep_others_from_being_pruned() -> None:
