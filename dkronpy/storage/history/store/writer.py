@@ -41,9 +41,9 @@ _MAX_CACHED_OUTPUTS: Final = 256
 """The outputs of running executions are cached, so that appending a chunk needs no read."""
 _PAGE_ENTRIES: Final = 500
 _MAX_PARALLEL_COMMITS: Final = 4
-"""Further commits would compete with the leader's own, and delay runs."""
+"""This is low because these commits compete with the ones that start runs."""
 _RECORDS_PER_DELETION: Final = 250
-"""The commits for this many records are built at once, which must not block the event loop for long."""
+"""Records are deleted in batches of this size, so that building the commits doesn't block the event loop for long."""
 
 
 class StoreHistoryWriter:
@@ -150,8 +150,8 @@ class StoreHistoryWriter:
             await self._add(draft)
 
     async def delete(self, records: Sequence[Execution]) -> None:
-        """Delete executions in fewer consecutive commits than `change` needs. After an error, they must be deleted
-        again, because a record may have lost its output and index keys. The last ones may wait for `flush`."""
+        """Delete executions faster than `change` does, but not atomically. After an error, the caller must try again,
+        because a record may have lost its output and index keys. The last deletions may wait for `flush`."""
         for start in range(0, len(records), _RECORDS_PER_DELETION):
             batch = records[start : start + _RECORDS_PER_DELETION]
             first_halves = [CommitDraft(self._keys) for _ in batch]
@@ -235,7 +235,7 @@ class StoreHistoryWriter:
         self._draft.add(step)
 
     async def _add_independent(self, steps: Iterable[CommitDraft]) -> None:
-        """Add steps that change different keys and no counters. If they fill several commits, send those now."""
+        """Add steps that share no keys and change no counters. If they need several commits, send those in parallel."""
         drafts = [CommitDraft(self._keys)]
         for step in steps:
             if not drafts[-1].has_room_for(step, self._store.max_parts):
