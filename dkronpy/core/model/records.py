@@ -20,6 +20,8 @@ from dkronpy.core.values.units import TimeNs
 MAX_SLOTS: Final = 100_000
 """The most runs that a concurrency group can allow at once."""
 MAX_EARLIER_PAUSES: Final = 20
+Period = tuple[TimeNs, TimeNs]
+"""A start and an end."""
 
 
 class Sweep(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -46,6 +48,8 @@ class Cursor(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     sweeps: tuple[Sweep, ...] = ()
     notified: TimeNs = 0
     """Notifications exist for all outage messages that were due up to this time."""
+    burst_periods: tuple[Period, ...] = ()
+    """When leaders were working on the current burst of triggers. That time does not make them late."""
 
     def decided_until(self, job: str) -> TimeNs:
         """Return the time up to which the cursor covers the fires of this job."""

@@ -64,7 +64,7 @@ def _find_pressing_backlogs(scheduler: SchedulerState, limit: int) -> list[str]:
         preferred.popleft()
     if len(backlogs) == len(scheduler.edited):  # No sweep is under way, so the queue needs no search.
         return [*islice(scheduler.edited, limit)]
-    triggered = (name for name, _ in scheduler.new_triggers)
+    triggered = (name for name, _ in chain(scheduler.triggers.ready, islice(scheduler.triggers.burst.lines, limit)))
     names = chain(scheduler.edited, triggered, preferred, scheduler.queue.to_check)
     return [*islice(filter(backlogs.__contains__, names), limit)]
 

@@ -118,7 +118,7 @@ def _add_trigger(
     group = scheduler.unused_run_id(name, now)
     step.put_trigger(name, group, record)
     scheduler.add_trigger(name, group, record)
-    scheduler.own_triggers.add((name, group))
+    scheduler.triggers.own.add((name, group))
 
 
 def runs_under_way(scheduler: SchedulerState, jobs: Collection[str]) -> Iterator[ParentRun]:
@@ -127,6 +127,6 @@ def runs_under_way(scheduler: SchedulerState, jobs: Collection[str]) -> Iterator
         for run in scheduler.runs.of_job(name):
             if run.dependents or not run.is_complete:
                 yield ParentRun(name, run.group, chain=run.first.chain)
-    for name, group in scheduler.new_triggers if jobs else ():
-        if name in jobs and (record := scheduler.triggers.get((name, group))) and record.chain is not None:
+    for name, group in scheduler.triggers.ready if jobs else ():
+        if name in jobs and (record := scheduler.triggers.get(name, group)) and record.chain is not None:
             yield ParentRun(name, group, chain=record.chain)

@@ -29,8 +29,8 @@ from dkronpy.core.planner.state.load import HEARTBEAT_INTERVAL_NS, STALL_NS
 from dkronpy.core.planner.step import MAX_STEP_BYTES, Step, max_step_bytes
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
 from dkronpy.core.planner.trials import plan_trials
-from dkronpy.core.planner.triggers import cancel_trigger, count_imported, start_triggers
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.planner.triggers import cancel_trigger, count_imported, start_burst, start_triggers
+from dkronpy.core.values.units import SECOND, TimeNs
 
 MAX_SMALL_RUN_BYTES = MAX_STEP_BYTES // 4
 """After a full step, the next only handles runs up to this size, so that a run on many nodes can't starve others."""
@@ -82,10 +82,8 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     scheduler.node_limits.write(step)
     small_runs_only = scheduler.last_step_was_full
     scheduler.last_step_was_full = not small_runs_only and not step.has_room(4)
-    # Due fires come last, so they can fill the step without starving the rest. Their share was kept free above.
-    step.max_changes = max_changes
-    step.max_bytes = max_step_bytes(max_changes)
-    start_due_fires(scheduler, step, now)
+    # What is due comes last, so it can fill the step without starving the rest.
+    _start_due_runs(scheduler, step, now, max_changes)
     scheduler.hold.finish(step)  # This is last, because it must see every changed job state.
     is_heartbeat_due = scheduler.load.held_by and now - scheduler.last_step_at >= HEARTBEAT_INTERVAL_NS
     if step.is_empty and not is_heartbeat_due:
@@ -93,8 +91,26 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
         return plan(scheduler, now, max_changes) if small_runs_only else None
     scheduler.last_step_at = now
     step.finalize()
-    step.cursor = scheduler.cursor = replace(step.cursor or scheduler.cursor, commit=scheduler.cursor.commit + 1)
+    step.cursor = scheduler.cursor = replace(
+        step.cursor or scheduler.cursor,
+        commit=scheduler.cursor.commit + 1,
+        burst_periods=scheduler.triggers.burst.periods,
+    )
     return step
+
+
+def _start_due_runs(scheduler: SchedulerState, step: Step, now: TimeNs, max_changes: int) -> None:
+    """Decide due fires, for which `_begin_step` has kept a share free, and the burst of triggers. Whichever comes
+    first takes the room on busy nodes, so the order changes every second."""
+    if now // SECOND % 2:
+        start_burst(scheduler, step, now)
+    step.max_changes = max_changes
+    step.max_bytes = max_step_bytes(max_changes)
+    fires_held_by = start_due_fires(scheduler, step, now)
+    burst_held_by = start_burst(scheduler, step, now)
+    has_due_fires = scheduler.timeline.is_due(now)
+    has_leftovers = has_due_fires or scheduler.triggers.burst.size > 0
+    scheduler.load.finish_step(has_leftovers=has_leftovers, held_by=fires_held_by if has_due_fires else burst_held_by)
 
 
 def _begin_step(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step:
@@ -121,8 +137,8 @@ def _take_inputs(scheduler: SchedulerState) -> None:
         scheduler.add_edit(*inbox.edits.popleft())
     while inbox.triggers:
         name, group, record = inbox.triggers.popleft()
-        if (name, group) in scheduler.own_triggers:
-            scheduler.own_triggers.discard((name, group))
+        if (name, group) in scheduler.triggers.own:
+            scheduler.triggers.own.discard((name, group))
         else:
             scheduler.add_trigger(name, group, record)
     while inbox.reports:

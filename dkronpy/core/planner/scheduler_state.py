@@ -11,6 +11,7 @@ import heapq
 import random
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from operator import itemgetter
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
@@ -30,6 +31,7 @@ from dkronpy.core.planner.state.load import POLL_INTERVAL_NS, Load
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
+from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, TriggerTable
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.planner.timing.definitions import JobDefinitions
 from dkronpy.core.planner.timing.exclusions import Exclusions
@@ -92,13 +94,7 @@ class SchedulerState(JobDefinitions):
         self.queue = RunQueue(snapshot.group_limits)
         self.runs = RunTable(self.queue)
         self.load = Load(self.inbox, self.runs, self.jobs)
-        self.triggers: dict[tuple[str, int], TriggerRecord] = dict(snapshot.triggers)
-        self.new_triggers: deque[tuple[str, int]] = deque(sorted(snapshot.triggers, key=lambda key: key[1]))
-        """Triggers that no plan has handled yet."""
-        self.own_triggers: set[tuple[str, int]] = set()
-        """This leader's own triggers, which it must ignore when the store's watch echoes them: they may have run."""
-        self.later_triggers: list[tuple[TimeNs, str, int]] = []
-        """A heap of triggers for a later time, as (time, job, group). Cancelled ones may still be in it."""
+        self.triggers = TriggerTable(snapshot.cursor.burst_periods)
         self.imported_runs: dict[str, ImportedRuns] = dict(snapshot.imported)
         """Runs of another system that are to be counted, by job."""
         self.reports: dict[tuple[str, str], HostReport] = dict(snapshot.reports)
@@ -163,6 +159,9 @@ class SchedulerState(JobDefinitions):
             for edit in edits:
                 self.add_edit(name, edit)
         self.begin_edits(now)
+        for name, group in sorted(snapshot.triggers, key=itemgetter(1)):
+            self.add_trigger(name, group, snapshot.triggers[name, group])
+            yield
         for name, backfill in snapshot.backfills.items():
             self.set_backfill(name, backfill)
         yield
@@ -175,9 +174,20 @@ class SchedulerState(JobDefinitions):
     # ---- Requests from users.
 
     def add_trigger(self, name: str, group: int, record: TriggerRecord) -> None:
-        if (name, group) not in self.triggers:
-            self.triggers[name, group] = record
-            self.new_triggers.append((name, group))
+        if self.triggers.get(name, group) is not None:
+            return
+        self.triggers.add(name, group, record)
+        # If the job was deleted, its trigger must not stay in the store until it is due.
+        check_at = record.at if name in self.jobs else min(record.at, self.now)
+        if record.is_planned and (check_at > self.now or self.has_many_triggers(name)):
+            self.triggers.postpone(name, group, check_at)
+        else:
+            self.triggers.ready.append((name, group))
+
+    def has_many_triggers(self, name: str) -> bool:
+        """Return whether further delayed triggers of the job belong in the burst. Its queued runs count too, because
+        the queue of a job whose node is absent would overflow."""
+        return len(self.triggers.ready) + len(self.queue.by_job.get(name, ())) >= MIN_BURST_TRIGGERS
 
     def set_backfill(self, name: str, backfill: Backfill | None) -> None:
         """Begin, change or drop a job's backfill. A backfill that has ended does not begin again."""
@@ -198,7 +208,7 @@ class SchedulerState(JobDefinitions):
         inbox = self.inbox
         has_events = inbox.ended or inbox.lost or inbox.archived or inbox.resend or inbox.cleared or inbox.purged
         # Requests may be waiting for an upcoming edit, whose time is included below.
-        has_requests = (self.new_triggers or self.new_kills or self.new_reports) and not self.upcoming_edits
+        has_requests = (self.triggers.ready or self.new_kills or self.new_reports) and not self.upcoming_edits
         may_adopt = (self.edited or self.preferred_backlogs) and (self.newly_edited or self.load.has_backlog_turns)
         may_catch_up = may_adopt or ((self.backlogs or self.cursor.sweeps) and not self.load.busy)
         # Requests and dependent jobs may also be waiting for a backlog, which a busy cluster polls for.
@@ -210,8 +220,12 @@ class SchedulerState(JobDefinitions):
         times = [*map(self.next_edit_time, self.upcoming_edits)]
         if (observer_time := self.observer.wake_at(now)) is not None:
             times.append(observer_time)
-        timers = (self.later_triggers, self.runs.retries, self.external_run_checks, self.queue.deadlines)
+        timers = (self.runs.retries, self.external_run_checks, self.queue.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
+        if (check := self.triggers.next_check) is not None:
+            times.append(check)
+        if self.triggers.burst.size:
+            times.append(self.load.next_look)
         if self.queue.throttled or self.backlogs:
             times.append(now + POLL_INTERVAL_NS)
         if inbox.started:
@@ -265,7 +279,7 @@ class SchedulerState(JobDefinitions):
 
     def unused_run_id(self, job: str, group: int) -> int:
         """Return `group`, or the next number that no run or trigger of the job has."""
-        while (job, group) in self.runs or (job, group) in self.triggers:
+        while (job, group) in self.runs or self.triggers.get(job, group) is not None:
             group += 1
         return group
 
@@ -321,7 +335,7 @@ class SchedulerState(JobDefinitions):
         super().forget(name)
         self.start_failures.forget_job(name)
         self.queue.forget_job(name)
-        self.new_triggers.extend((job, number) for _, job, number in self.later_triggers if job == name)
+        self.triggers.check_job(name, self.now)
 
     def purge_until(self, name: str) -> TimeNs | None:
         """Return the time up to which the history under this name has yet to be deleted, if any."""

@@ -26,7 +26,7 @@ def plan_trials(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if not state.trial:
             continue
         group = state.purge
-        if (name, group) in scheduler.triggers and step.has_room(2) and (job := tried_definition(state)):
+        if scheduler.triggers.get(name, group) and step.has_room(2) and (job := tried_definition(state)):
             _start(scheduler, step, job, name, group, now)
         for execution in scheduler.runs.executions_in_flight(name):
             scheduler.purging[name] = max(now, group)  # The result is kept for a while from the run's end on.
@@ -36,7 +36,7 @@ def plan_trials(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
 
 def _start(scheduler: SchedulerState, step: Step, job: Job, name: str, group: int, now: TimeNs) -> None:
     """Start the trial on one node, or record why it can't start now. It never waits."""
-    record = scheduler.triggers.pop((name, group))
+    record = scheduler.triggers.pop(name, group)
     step.triggers[name, group] = None
     env = with_defaults(job.parameters, record.env)
     template = Execution(name, group, trigger=record.kind, fire=record.at, decided=now, env=env, origin=record.origin)

@@ -4,9 +4,10 @@ All changes go into a step, which is one commit of limited size."""
 
 from __future__ import annotations
 
-import heapq
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from itertools import islice
 from typing import Final
 
 import msgspec
@@ -18,43 +19,132 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import ImportedRuns, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.counters import DigestPosition, count_execution
+from dkronpy.core.planner.missing_nodes import next_queued_run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
+from dkronpy.core.planner.state.load import Bottleneck
+from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, Line
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
+from dkronpy.core.planner.timing.lanes import may_be_late
 from dkronpy.core.values.units import TimeNs
 
 # ---- Carries out triggers when they are due, or cancels them.
 #
 # A trigger for now runs as soon as the leader sees it. A trigger for a later time waits, and then has to meet the same
 # conditions as a scheduled run: pause, calendars, whether the job is enabled, and how late it may be.
+#
+# If many triggers are due at once, they form a burst, which only starts as fast as the cluster handles it. Waiting in
+# the burst doesn't make a run too late: somebody has asked for each one, and no later run makes up for it.
+
+MAX_SORTED_TRIGGERS_PER_STEP: Final = 5000
 
 
 def start_triggers(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Carry out the triggers that are due, while the step has room."""
-    while scheduler.later_triggers and scheduler.later_triggers[0][0] <= now:
-        _, name, group = heapq.heappop(scheduler.later_triggers)
-        scheduler.new_triggers.append((name, group))
-    postponed: deque[tuple[str, int]] = deque()
-    while scheduler.new_triggers and step.has_room(2):
-        name, group = scheduler.new_triggers.popleft()
-        record = scheduler.triggers.get((name, group))
-        if record is None:
-            continue  # The trigger was cancelled.
-        if scheduler.awaits_edit(name, record.at):
-            postponed.append((name, group))
-        elif record.is_planned and record.at > now and name in scheduler.jobs:
-            heapq.heappush(scheduler.later_triggers, (record.at, name, group))
+    """Carry out the triggers that are due and not part of a burst, while the step has room."""
+    triggers = scheduler.triggers
+    for name, group in islice(triggers.take_due(now), MAX_SORTED_TRIGGERS_PER_STEP):
+        if _delayed_joins_burst(scheduler, name):
+            _add_to_burst(scheduler, name, group, is_delayed=True)
         else:
-            _consume_trigger(scheduler, step, name, group, now, scheduler.kills.get((name, group, 0, "")))
-    scheduler.new_triggers.extendleft(reversed(postponed))
+            triggers.ready.append((name, group))
+    postponed: deque[tuple[str, int]] = deque()
+    while triggers.ready and step.has_room(2):
+        name, group = triggers.ready.popleft()
+        if _immediate_joins_burst(scheduler, name, group):
+            _add_to_burst(scheduler, name, group, is_delayed=False)
+        elif not _carry_out(scheduler, step, name, group, now):
+            postponed.append((name, group))
+    triggers.ready.extendleft(reversed(postponed))
+
+
+def _delayed_joins_burst(scheduler: SchedulerState, name: str) -> bool:
+    """Return whether a delayed trigger that is due has to wait for its turn. A steady stream of them never crowds a
+    step, but shows in the load."""
+    burst = scheduler.triggers.burst
+    if (name, True) in burst.lines or scheduler.has_many_triggers(name):
+        return True
+    job = scheduler.jobs.get(name)
+    congestion = scheduler.load.busy if burst.size >= MIN_BURST_TRIGGERS else scheduler.load.swamped
+    return job is not None and congestion.affects(job, scheduler.candidates) and not scheduler.is_important(job)
+
+
+def _immediate_joins_burst(scheduler: SchedulerState, name: str, group: int) -> bool:
+    """Return whether a request to run now is one of so many that it has to wait for its turn. Steps of chains and
+    reruns never do, because a job with several parents only looks for those among the ready triggers."""
+    job = scheduler.jobs.get(name)
+    record = scheduler.triggers.get(name, group)
+    if job is None or record is None or record.is_planned or record.chain is not None or record.rerun_of:
+        return False
+    unfinished = len(scheduler.runs.in_flight.get(name, ())) + len(scheduler.queue.by_job.get(name, ()))
+    if (name, False) in scheduler.triggers.burst.lines or unfinished >= MIN_BURST_TRIGGERS:
+        return True
+    return scheduler.load.swamped.slows(job, scheduler.candidates) and not scheduler.is_important(job)
+
+
+def _add_to_burst(scheduler: SchedulerState, name: str, group: int, *, is_delayed: bool) -> None:
+    is_important = name in scheduler.jobs and scheduler.is_important(scheduler.jobs[name])
+    scheduler.triggers.burst.add(name, group, is_delayed=is_delayed, is_important=is_important)
+
+
+def start_burst(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
+    """Carry out triggers of the burst while the step has room. If the others have to wait, return what for."""
+    burst = scheduler.triggers.burst
+    if not burst.size:
+        if not scheduler.triggers.ready:  # A new leader takes the oldest triggers of a burst for ordinary ones.
+            burst.periods = ()
+        return None
+
+    def take_oldest(line: Line) -> bool:
+        if _must_wait(scheduler, line, now) or not _carry_out(scheduler, step, line.name, line.groups[0], now):
+            return False
+        if line.name not in scheduler.queue.by_job:
+            line.node_deadline = 0
+        return True
+
+    burst.note_progress(now)
+    burst.serve(take_oldest, partial(step.has_room, 3))
+    return (scheduler.load.busy.bottleneck or Bottleneck.NODES) if step.has_room(3) else None
+
+
+def _must_wait(scheduler: SchedulerState, line: Line, now: TimeNs) -> bool:
+    """Return whether the line's oldest trigger would start a run for which the cluster has no room."""
+    job = scheduler.jobs.get(line.name)
+    record = scheduler.triggers.get(line.name, line.groups[0])
+    if job is None or record is None or (line.is_delayed and (record.at > now or not may_be_late(job))):
+        return False
+    if (queued := next_queued_run(scheduler, job)) is not None and queued.reason == Reason.NO_TARGET:
+        # The line waits only as long as its first run. Otherwise, each run would wait anew for a node that is gone.
+        line.node_deadline = line.node_deadline or queued.not_before
+        lacks_room = now < line.node_deadline
+    elif line.is_important and scheduler.triggers.burst.important_size <= MIN_BURST_TRIGGERS:
+        lacks_room = False
+    elif line.is_delayed:
+        lacks_room = scheduler.load.busy.affects(job, scheduler.candidates)
+    else:  # A request to run now doesn't wait for other runs to end, which could take hours.
+        lacks_room = scheduler.load.busy.slows(job, scheduler.candidates)
+    return lacks_room and _skip_reason(scheduler, job, record, now) is None
+
+
+def _carry_out(scheduler: SchedulerState, step: Step, name: str, group: int, now: TimeNs) -> bool:
+    """Handle a trigger that has left its queue. Return False if it has to wait for an edit of its job."""
+    record = scheduler.triggers.get(name, group)
+    if record is None:
+        return True  # The trigger was cancelled.
+    if scheduler.awaits_edit(name, record.at):
+        return False
+    if record.is_planned and record.at > now and name in scheduler.jobs:
+        scheduler.triggers.postpone(name, group, record.at)
+    else:
+        _consume_trigger(scheduler, step, name, group, now, scheduler.kills.get((name, group, 0, "")))
+    return True
 
 
 def cancel_trigger(scheduler: SchedulerState, step: Step, key: ExecutionKey, now: TimeNs) -> bool:
     """Cancel the trigger with this key, unless it has been carried out. Return False if the leader doesn't know its job
     yet, in which case the caller must try again later."""
     name, group, attempt, node = key
-    record = scheduler.triggers.get((name, group))
+    record = scheduler.triggers.get(name, group)
     if record is None or attempt or node:
         return True
     if name not in scheduler.jobs and scheduler.awaits_edit(name, record.at):
@@ -66,9 +156,9 @@ def cancel_trigger(scheduler: SchedulerState, step: Step, key: ExecutionKey, now
 def _consume_trigger(
     scheduler: SchedulerState, step: Step, name: str, group: int, now: TimeNs, cancelled_by: str | None = None
 ) -> None:
-    record = scheduler.triggers.pop((name, group))
+    record = scheduler.triggers.pop(name, group)
     if (name, group) in step.triggers:  # This step added the trigger, so the store will never echo it.
-        scheduler.own_triggers.discard((name, group))
+        scheduler.triggers.own.discard((name, group))
     step.triggers[name, group] = None
     job = scheduler.jobs.get(name)
     if job is None or record.since < job.created:
@@ -94,7 +184,7 @@ def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now
         return Reason.EXCLUDED
     if job.disabled or not job.is_in_period(at):
         return Reason.DISABLED
-    late = now - record.at
+    late = now - record.at - (scheduler.triggers.burst.waiting_time(record.at) if may_be_late(job) else 0)
     if not record.is_planned or late < ON_TIME_TOLERANCE_NS:
         return None
     if late > job.catchup.window:

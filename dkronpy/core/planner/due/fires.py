@@ -38,18 +38,16 @@ OLDEST_FIRE_INTERVAL_TURNS: Final = 10
 MAX_FIRES_PER_RECORD: Final = 1000
 
 
-def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Decide the fires that are due, while the step and the cluster have room."""
+def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
+    """Decide the fires that are due, while the step has room. If the others have to wait, return what for."""
     timeline = scheduler.timeline
     head = timeline.peek()
-    held_by = None
-    if head is not None and head[0] <= now:
-        is_adopting = scheduler.has_pending_adoption
-        if timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS or (is_adopting and scheduler.load.busy):
-            held_by = _Turns(scheduler, step, now, is_adopting).take()
-        elif not is_adopting:
-            held_by = _decide_in_order(scheduler, step, now)
-    scheduler.load.finish_step(has_due_fires=timeline.is_due(now), held_by=held_by)
+    if head is None or head[0] > now:
+        return None
+    is_adopting = scheduler.has_pending_adoption
+    if timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS or (is_adopting and scheduler.load.busy):
+        return _Turns(scheduler, step, now, is_adopting).take()
+    return None if is_adopting else _decide_in_order(scheduler, step, now)
 
 
 def _decide_in_order(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:

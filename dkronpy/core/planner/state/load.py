@@ -80,7 +80,11 @@ class Congestion:
 
     def affects(self, job: Job, candidates: CandidateNodes) -> bool:
         """Return whether a run of the job would add to the congestion."""
-        if self.bottleneck is not None or self.stuck_destination(job):
+        return self.waits_for_runs_to_end(job) or self.slows(job, candidates)
+
+    def slows(self, job: Job, candidates: CandidateNodes) -> bool:
+        """Return whether the leader, the history or the job's nodes have a backlog, which they are working off."""
+        if self.bottleneck not in (None, Bottleneck.NODES):
             return True
         if not self.nodes:
             return False
@@ -130,9 +134,9 @@ class Load:
         self._stuck_runs: dict[str, int] = {}
         self._stuck_checked_at: TimeNs = 0
         self.since: TimeNs = 0
-        """Since when every step has left due fires undecided, or 0."""
+        """Since when every step has left due fires or a burst of triggers undecided, or 0."""
         self.held_by: Bottleneck | None = None
-        """Why the last step left due fires undecided although it had room for them."""
+        """Why the last step left them undecided although it had room for them."""
         self._throttling_since: TimeNs = 0
         self._throttled_at: TimeNs = 0
         self._backlog_turns = 0.0
@@ -282,12 +286,12 @@ class Load:
         if excess >= NODE_HEADROOM_DISPATCHES:
             self.swamped.nodes.add(node)
 
-    def finish_step(self, *, has_due_fires: bool, held_by: Bottleneck | None = None) -> None:
-        """Note whether the step leaves due fires undecided."""
-        self.since = (self.since or self._now) if has_due_fires else 0
+    def finish_step(self, *, has_leftovers: bool, held_by: Bottleneck | None) -> None:
+        """Note whether the step leaves due fires or a burst of triggers undecided."""
+        self.since = (self.since or self._now) if has_leftovers else 0
         if held_by is Bottleneck.NODES and self.busy.bottleneck is None and self._find_output_excess(1):
             held_by = Bottleneck.HISTORY  # More nodes would not help.
-        self.held_by = held_by if has_due_fires else None
+        self.held_by = held_by if has_leftovers else None
 
     def add_backlog_turn(self) -> None:
         """Note that a due fire was decided, which may have overtaken backlogs."""

@@ -21,6 +21,11 @@ RUNS_AFTER_MISS: Final = 8
 """A job that has lost fires goes first for up to this many runs. So jobs take turns, and need few records."""
 
 
+def may_be_late(job: Job) -> bool:
+    """Return whether the job's runs may be held back while the cluster is busy."""
+    return job.catchup.policy is not CatchupPolicy.NONE and job.catchup.window >= MIN_WINDOW_TO_WAIT_NS
+
+
 class Lane(NamedTuple):
     """Fires that are decided in order of time and job. Lanes with a lower `rank` go first."""
 
@@ -108,9 +113,8 @@ class LanedTimeline(FireTimeline):
         kind = urgent, job.priority, "@at" if job.schedule.startswith("@at") else job.schedule
         self._waiting_by_kind[kind] += 1
         in_crowd = self._waiting_by_kind[kind] > MIN_CROWD_JOBS
-        may_be_late = job.catchup.policy is not CatchupPolicy.NONE and job.catchup.window >= MIN_WINDOW_TO_WAIT_NS
         rank = not urgent, -job.priority, in_crowd, -self._claims.get(job.name, 0)
-        lane = Lane(rank, in_crowd and may_be_late, tuple(job.tags.items()), job.catchup.window)
+        lane = Lane(rank, in_crowd and may_be_late(job), tuple(job.tags.items()), job.catchup.window)
         self.waiting[job.name] = WaitingFire(position, job, schedule, kind)
         heapq.heappush(self._by_time, position)
         self._push(lane, position)

@@ -11,7 +11,7 @@ from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.faults import ClusterCheck, Fault, RaisedBy
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import OWNER_CHANNEL
-from dkronpy.core.planner.state.load import Bottleneck
+from dkronpy.core.planner.state.load import OVERLOADED_AFTER_NS, Bottleneck
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, SECOND, TimeNs, format_approximate_duration
 from dkronpy.features.alerts.kinds import CHANNELS, NOTIFICATIONS
@@ -155,6 +155,8 @@ def behind_faults(host: FeatureHost) -> FaultsByAlarm:
         return {}
     if (throttled_seconds := lead.throttling_seconds) > lead.lag_seconds:
         amount = f"Queued runs have been waiting for busy nodes for {format_approximate_duration(throttled_seconds)}."
+    elif lead.lag_seconds < OVERLOADED_AFTER_NS / SECOND and (waiting := lead.scheduler.triggers.burst.size):
+        amount = f"A burst of triggered runs is due, with {waiting:,} yet to start."
     else:
         amount = f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."
     effect = "Urgent jobs and higher priorities go first. Other runs start late, or are recorded as missed."
