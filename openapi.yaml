@@ -3076,6 +3076,14 @@ paths:
       summary: A job's triggers whose runs have not started, the earliest first.
       parameters:
       - {$ref: '#/components/parameters/Job'}
+      - name: _start
+        description: First trigger of the slice, counted from 0.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      - name: _end
+        description: The slice ends before this trigger.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
       responses:
         '200':
           description: OK.
@@ -3089,6 +3097,7 @@ paths:
               schema:
                 type: array
                 items: {$ref: '#/components/schemas/Trigger'}
+        '400': {$ref: '#/components/responses/BadRequest'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -5174,6 +5183,15 @@ paths:
       x-needs: view
       tags: [jobs]
       summary: The triggers of all jobs whose runs have not started, the earliest first.
+      parameters:
+      - name: _start
+        description: First trigger of the slice, counted from 0.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      - name: _end
+        description: The slice ends before this trigger.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
       responses:
         '200':
           description: OK.
@@ -5187,6 +5205,7 @@ paths:
               schema:
                 type: array
                 items: {$ref: '#/components/schemas/Trigger'}
+        '400': {$ref: '#/components/responses/BadRequest'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
@@ -5997,9 +6016,9 @@ components:
           maxProperties: 100
           nullable: true
           description: The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings.
-        ephemeral: {type: boolean, nullable: true, description: 'Deletes the job after its first success. The setting `retention-ephemeral`
-            says how long its history stays. A job that has dependents or comes from a directory stays, but fires no more. A new one-time
-            schedule always fires.'}
+        ephemeral: {type: boolean, nullable: true, description: 'Deletes the job and its delayed runs after its first success. The setting
+            `retention-ephemeral` says how long its history stays. A job that has dependents or comes from a directory stays, but fires
+            no more. A new one-time schedule always fires.'}
         starts_at: {type: string, format: date-time, nullable: true, description: The earliest time at which the schedule fires.}
         expires_at: {type: string, format: date-time, nullable: true, description: The latest time at which the schedule fires. A date needs
             a time of day.}
@@ -6229,9 +6248,9 @@ components:
           maxProperties: 100
           nullable: true
           description: The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings.
-        ephemeral: {type: boolean, nullable: true, description: 'Deletes the job after its first success. The setting `retention-ephemeral`
-            says how long its history stays. A job that has dependents or comes from a directory stays, but fires no more. A new one-time
-            schedule always fires.'}
+        ephemeral: {type: boolean, nullable: true, description: 'Deletes the job and its delayed runs after its first success. The setting
+            `retention-ephemeral` says how long its history stays. A job that has dependents or comes from a directory stays, but fires
+            no more. A new one-time schedule always fires.'}
         starts_at: {type: string, format: date-time, nullable: true, description: The earliest time at which the schedule fires.}
         expires_at: {type: string, format: date-time, nullable: true, description: The latest time at which the schedule fires. A date needs
             a time of day.}

@@ -44,11 +44,12 @@ def respond(request: Request, body: _Value, status: int = 200, headers: _Headers
 
 
 async def respond_counted(
-    request: Request, items: Sequence[_Item], describe: Callable[[_Item], _Value]
+    request: Request, items: Sequence[_Item], describe: Callable[[_Item], _Value], *, total: int = 0
 ) -> JsonResponse[list[_Value]]:
-    """Return a response with the descriptions of the items, and with their number in a header."""
+    """Return a response with the descriptions of the items, and with their number in a header. If they are a slice,
+    `total` is the number of all."""
     body = await join_array(encode(describe(item)) for item in items)
-    return respond_bytes(request, body, headers={"X-Total-Count": str(len(items))})
+    return respond_bytes(request, body, headers={"X-Total-Count": str(total or len(items))})
 
 
 def respond_bytes(request: Request, body: bytes, status: int = 200, headers: _Headers = None) -> JsonResponse[Any]:

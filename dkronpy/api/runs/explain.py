@@ -3,6 +3,7 @@ which the job is due, and a shadow is a job whose fires start nothing."""
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, Any, Final
@@ -51,6 +52,7 @@ from dkronpy.storage.history.contract import ExecutionQuery
 MAX_NEARBY_FIRES: Final = 20
 """The most fires that are returned before, and after, the explained time."""
 _MAX_EXECUTIONS: Final = 100
+_MAX_NAMED_TRIGGERS: Final = 3
 _OVERLAP_WORDS: Final = {
     Concurrency.FORBID: "this one will be skipped",
     Concurrency.QUEUE_ONE: "this one will wait for it, or be skipped if another one already waits",
@@ -208,11 +210,14 @@ class _FireExplainer(ContextUser):
 
     def add_triggers(self, explanation: VerdictText, moment: JobMoment) -> VerdictText:
         """Add the triggers for that time whose runs have not started to an explanation."""
-        waiting = [stored.value for (job, _), stored in self._mirror.triggers.items() if job == self._job.name]
-        due = sorted((one for one in waiting if moment.start <= one.at < moment.end), key=lambda one: one.at)
+        waiting = self._mirror.triggers_by_job.get(self._job.name, {}).values()
+        due = [one for one in waiting if moment.start <= one.at < moment.end]
         if not due:
             return explanation
-        triggers = " and ".join(f"{user_name(one.by)} has asked for a run on {self._show(one.at)}" for one in due)
+        named = heapq.nsmallest(_MAX_NAMED_TRIGGERS, due, key=lambda one: one.at)
+        triggers = " and ".join(f"{user_name(one.by)} has asked for a run on {self._show(one.at)}" for one in named)
+        if len(due) > len(named):
+            triggers += f" ({len(due):,} requests in all)"
         if explanation.verdict is not FireVerdict.NO_FIRE:
             return explanation._replace(details=f"{explanation.details} In addition, {triggers}.".strip())
         if self._job.shadow:

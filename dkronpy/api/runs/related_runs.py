@@ -120,9 +120,9 @@ class RelatedRunReader(ContextUser):
 
     def _copy_from_mirror(self, names: Collection[str]) -> dict[str, list[StepRun]]:
         runs: dict[str, list[StepRun]] = {name: [] for name in names}
-        for (name, group), trigger in self._mirror.triggers.items():
+        for (name, group), trigger in self._mirror.immediate_triggers.items():
             if name in runs:
-                runs[name].append(StepRun(name, group, trigger.value.origin, is_trigger=True))
+                runs[name].append(StepRun(name, group, trigger.origin, is_trigger=True))
         for (name, _), record in self._mirror.run_records.items():
             if name in runs:
                 runs[name].append(StepRun.of(record.value.unpack(), record.value.children))

@@ -126,10 +126,10 @@ class RerunRoutes(ContextResource, tag="jobs"):
     async def _find_runs(self, request: Request, name: str, id: str | None) -> tuple[Run, Run]:
         """Return the run that the request means, and the run that did its work last, which may be the same."""
         # Triggers are read first, because they turn into runs meanwhile.
-        pending = {group: one.value.rerun_of for (job, group), one in self._mirror.triggers.items() if job == name}
+        pending = {group: one.rerun_of for (job, group), one in self._mirror.immediate_triggers.items() if job == name}
         named = None
         if id is not None:
-            if parse_run_id(id) in pending:
+            if (name, parse_run_id(id)) in self._mirror.triggers:
                 raise _still_running(parse_run_id(id))
             if (named := await self._reader.read_run(name, parse_run_id(id))) is None:
                 raise HttpError(404, f"{no_run(name, id)}: if it is no longer kept, a backfill can run its time again")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Container, Sequence
+from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from typing import Annotated, Final
 
@@ -13,6 +13,7 @@ from aiohttp.web import Request
 from dkronpy.api.base.access import RUN_PATH, author_of
 from dkronpy.api.base.describe import Doc, schema_ref
 from dkronpy.api.base.parameters import InPath, JobName
+from dkronpy.api.base.query import Alias, integer
 from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, no_job, respond, respond_counted
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, Int64, RawObject, RunId, Timestamp, time_or_null
@@ -29,6 +30,7 @@ from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.storage.catalog.job_names import find_new_name
+from dkronpy.util.time_slices import cooperatively
 
 RunInPath = Annotated[str, InPath(schema_ref("RunId")), Doc("The run's `run_id`.")]
 
@@ -131,17 +133,25 @@ class TriggerSchema(msgspec.Struct, frozen=True):
     env: dict[str, str]
 
 
+class _TriggerPage(msgspec.Struct, kw_only=True):
+    start: Annotated[int | None, integer(), Alias("_start")]
+    """First trigger of the slice, counted from 0."""
+    end: Annotated[int | None, integer(), Alias("_end")]
+    """The slice ends before this trigger."""
+
+
 class TriggerRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/triggers", Permission.VIEW)
-    async def triggers(self, request: Request) -> CountedList[TriggerSchema]:
+    async def triggers(self, request: Request, page: _TriggerPage) -> CountedList[TriggerSchema]:
         """The triggers of all jobs whose runs have not started, the earliest first."""
-        return await self._list(request, self._visibility_of(request).jobs)
+        visible = self._visibility_of(request).jobs
+        return await self._list(request, [name for name in self._mirror.triggers_by_job if name in visible], page)
 
     @route("GET /v1/jobs/{job}/triggers", Permission.VIEW)
-    async def job_triggers(self, request: Request, name: JobName) -> CountedList[TriggerSchema]:
+    async def job_triggers(self, request: Request, name: JobName, page: _TriggerPage) -> CountedList[TriggerSchema]:
         """A job's triggers whose runs have not started, the earliest first."""
         self._context.require_job(name)
-        return await self._list(request, [name])
+        return await self._list(request, [name], page)
 
     @route("DELETE /v1/jobs/{job}/triggers/{group}", Permission.RUN, errors=[409, 503, 507])
     async def cancel_trigger(self, request: Request, name: JobName, id: RunInPath) -> JsonResponse[TriggerSchema]:
@@ -170,15 +180,19 @@ class TriggerRoutes(ContextResource, tag="jobs"):
             raise HttpError(409, "the run started before it could be cancelled; if it still ran, it was killed")
         return respond(request, body)
 
-    async def _list(self, request: Request, names: Container[str]) -> CountedList[TriggerSchema]:
-        waiting = [
-            (name, group, stored.value)
-            for (name, group), stored in self._mirror.triggers.items()
-            # An older trigger belongs to a deleted job of the same name.
-            if name in names and stored.value.since >= self._mirror.jobs[name].value.created
-        ]
+    async def _list(self, request: Request, names: Sequence[str], page: _TriggerPage) -> CountedList[TriggerSchema]:
+        waiting = [trigger async for trigger in cooperatively(self._find_waiting(names))]
         waiting.sort(key=lambda trigger: trigger[2].at)
-        return await respond_counted(request, waiting, lambda trigger: _describe_trigger(*trigger))
+        shown = waiting[page.start : page.end]
+        return await respond_counted(request, shown, lambda trigger: _describe_trigger(*trigger), total=len(waiting))
+
+    def _find_waiting(self, names: Sequence[str]) -> Iterator[tuple[str, int, TriggerRecord]]:
+        """Yield the triggers of these jobs. The mirror may change between two of them."""
+        for name in names:
+            if (job := self._mirror.definitions.get(name)) is not None:
+                for group, record in self._mirror.triggers_by_job.get(name, {}).copy().items():
+                    if record.since >= job.created:  # An older trigger belongs to a deleted job of the same name.
+                        yield name, group, record
 
 
 def _describe_trigger(name: str, group: int, record: TriggerRecord) -> TriggerSchema:

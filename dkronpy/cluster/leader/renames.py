@@ -95,7 +95,8 @@ class Renamer:
         job = mirror.jobs[rename.old]
         is_free = [Guard(keys.job(rename.new), 0), Guard(keys.state(rename.new), 0)]
         # The triggers that a deleted job has left for a later time would count as this job's.
-        await self._commit([(is_free, [Delete(keys.trigger(*key))]) for key in mirror.triggers if key[0] == rename.new])
+        leftovers = mirror.triggers_by_job.get(rename.new, ())
+        await self._commit([(is_free, [Delete(keys.trigger(rename.new, group))]) for group in leftovers])
         sent = [group for _, group, attempt, _ in mirror.executions.get(rename.old, ()) if attempt]
         at = max([self._resources.now(), *sent, *(earlier.at + 1 for earlier in mirror.past_renames)])
         guards, operations = self._update(id, replace(rename, stage=RenameStage.RECORDS, at=at))

@@ -129,9 +129,8 @@ def is_replicated(keys: Keys, kind: AnyKind, record: Versioned[Any]) -> bool:
 
 
 def count_replicated(mirror: Mirror) -> int:
-    keys = mirror.keys
-    left_out = sum(not is_replicated(keys, keys.trigger, record) for record in mirror.triggers.values())
-    return sum(len(mirror.table(kind)) for kind in replicated_kinds(keys).values()) - left_out
+    total = sum(len(mirror.table(kind)) for kind in replicated_kinds(mirror.keys).values())
+    return total - len(mirror.immediate_triggers)
 
 
 def relative_key(keys: Keys, kind: AnyKind, id: Any) -> str:

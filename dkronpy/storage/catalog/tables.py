@@ -15,7 +15,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
+from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord, TriggerRecord
 from dkronpy.core.model.references import Reference, find_references, may_have_references
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.model.shared_values import with_shared_values
@@ -112,6 +112,10 @@ class MirrorTables:
         self.job_index = JobIndex(self.definitions)
         self.executions: dict[str, dict[ExecutionKey, Versioned[Execution]]] = {}
         """The executions of the runs that are still in the store, by job."""
+        self.triggers_by_job: dict[str, dict[int, TriggerRecord]] = {}
+        """The triggers by job and run id. One job may have a million for later times."""
+        self.immediate_triggers: dict[tuple[str, int], TriggerRecord] = {}
+        """The triggers that are not for a later time, which include those of chains and reruns."""
         self.dependents: dict[str, set[str]] = {}
         """The names of each job's dependent jobs."""
         self.hash_ids: dict[str, set[str]] = {}
@@ -237,9 +241,11 @@ class MirrorTables:
         before = None if old is None else old.value
         match kind_name:
             case "links":
-                _replace(self.links.setdefault(name, {}), rest, new)
-                if not self.links[name]:
-                    del self.links[name]
+                _replace_nested(self.links, name, rest, new)
+            case "triggers":
+                _replace_nested(self.triggers_by_job, name, int(rest), record)
+                is_immediate = record is not None and not record.is_planned
+                _replace(self.immediate_triggers, (name, int(rest)), record if is_immediate else None)
             case "renames" if record is not None and record.stage is not RenameStage.ENDED:
                 self.open_renames[name] = record
             case "renames":
@@ -365,10 +371,16 @@ def _update_index(index: dict[Id, set[str]], job: str, before: set[Id], after: s
         index.setdefault(key, set()).add(job)
 
 
-def _replace(table: dict[Id, Versioned[Record]], id: Id, new: Versioned[Record] | None) -> Versioned[Record] | None:
+def _replace(table: dict[Id, Record], id: Id, new: Record | None) -> Record | None:
     old = table.get(id)
     if new is not None:
         table[id] = new
     elif old is not None:
         del table[id]
     return old
+
+
+def _replace_nested(by_job: dict[str, dict[Id, Record]], job: str, id: Id, new: Record | None) -> None:
+    _replace(by_job.setdefault(job, {}), id, new)
+    if not by_job[job]:
+        del by_job[job]

@@ -199,6 +199,15 @@ def test_schedule_a_run_and_cancel_it(dashboard: Dashboard) -> None:
     assert dashboard.server.call("GET", "/v1/jobs/later/triggers") == []
 
 
+def test_a_job_shows_only_its_earliest_delayed_runs(dashboard: Dashboard) -> None:
+    dashboard.job("remind", schedule="@manually")
+    for year in range(2140, 2038, -1):
+        dashboard.server.call("POST", "/v1/jobs/remind/run", {"at": f"{year}-05-06T07:08:09Z"})
+    dashboard.open("/jobs/remind")
+    dashboard.browser.shows("May 2039", "May 2138", "2 more runs", "dkron trigger list --job remind")
+    dashboard.browser.until("!document.body.innerText.includes('May 2139')")
+
+
 def test_preview_and_run_a_backfill(dashboard: Dashboard) -> None:
     browser = dashboard.browser
     dashboard.job("past", schedule="0 0 * * * *", tags={"server": "true:1"})

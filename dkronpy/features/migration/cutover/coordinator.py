@@ -150,7 +150,7 @@ class CutoverCoordinator:
     def _may_be_started(self, job: Job) -> bool:
         """Whether a run that has begun in this cluster may still start this dependent job."""
         ancestors = {each.name: each for each in ancestors_of(self._mirror, job)}
-        if any(name in ancestors or name == job.name for name, _ in self._mirror.triggers):
+        if any(name in self._mirror.triggers_by_job for name in (job.name, *ancestors)):
             return True
         if any(each.since != state_of(self._mirror, name).adopted for name, each in ancestors.items()):
             return True

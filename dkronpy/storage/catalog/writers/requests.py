@@ -36,7 +36,8 @@ from dkronpy.util.plain_text import join_names
 
 MAX_GROUP_OFFSET_NS = MILLISECOND
 """A trigger for a later time gets a group up to this much after that time. This keeps it apart from a scheduled fire at
-the same time and from cancelled triggers."""
+the same time and from cancelled triggers. If the group is taken, the search goes on in strides of this length, because
+a million triggers for the same time would fill the whole range."""
 
 
 class LeaderRequestWriter(Writer):
@@ -59,7 +60,10 @@ class LeaderRequestWriter(Writer):
             check_startable(job.value)
             now = self._now()
             record = _date_after_job(make(job.value, now), job.value)
-            group = self._free_group(name, record.at + 1 + now % MAX_GROUP_OFFSET_NS if record.is_planned else now)
+            if record.is_planned:
+                group = self._free_group(name, record.at + 1 + now % MAX_GROUP_OFFSET_NS, MAX_GROUP_OFFSET_NS)
+            else:
+                group = self._free_group(name, now)
             key = self._keys.trigger(name, group)
             all_guards = [guard_unchanged(self._keys.job(name), job), Guard(key, 0), *guards]
             operations = [Put(key, encode(record)), *extra_operations, self._audit_trigger(name, group, record, source)]

@@ -181,3 +181,33 @@ async def test_explain_mentions_waiting_triggers(api: TestClient) -> None:
     assert found["verdict"] == "will_run"
     due = "Wed 18 Nov, 11:07:40 UTC"
     assert found["explanation"] == Mentions(f"{due} … will run … someone … {due}")
+
+
+async def test_many_triggers_for_one_time_come_in_slices_and_are_explained_briefly(api: TestClient) -> None:
+    await create(api, schedule="@manually")
+    at = format_rfc3339(NOW + 60 * SECOND)
+    for number in range(6):
+        await api.post("/v1/jobs/job1/run", json={"at": at, "description": str(number)})
+    for path in ("/v1/triggers", "/v1/jobs/job1/triggers"):
+        for query, expected in (("_end=2", "01"), ("_start=2&_end=5", "234"), ("_start=9", ""), ("", "012345")):
+            async with api.get(f"{path}?{query}") as response:
+                assert "".join(trigger["trigger_description"] for trigger in await response.json()) == expected
+                assert response.headers["X-Total-Count"] == "6"
+    async with api.get(f"/v1/jobs/job1/explain?at={at}") as response:
+        explanation = (await response.json())["explanation"]
+    assert explanation.count("has asked for a run") == 3
+    assert "6 requests in all" in explanation
+
+
+async def test_the_indexes_follow_the_triggers(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    await api.post("/v1/jobs/job1/run")
+    await api.post("/v1/jobs/job1/run", json={"at": format_rfc3339(NOW + 60 * SECOND)})
+    mirror = node.mirror
+    assert mirror.triggers_by_job == {"job1": {group: one.value for (_, group), one in mirror.triggers.items()}}
+    assert [*mirror.immediate_triggers] == [("job1", NOW)]
+    await mirror.wait_for_revision(
+        await node.store.commit([], [Delete(mirror.keys.trigger(*id)) for id in mirror.triggers])
+    )
+    assert not mirror.triggers_by_job
+    assert not mirror.immediate_triggers

@@ -5,19 +5,29 @@ import { useLoad } from '../../core/load.js';
 import { personOf } from '../../core/person.js';
 import { href } from '../../core/router.js';
 import { relative, show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { attempt } from '../../parts/dialog.js';
 import { Card } from '../../parts/page.js';
 
+const MAX_SHOWN_TRIGGERS = 100;
+
+async function loadTriggers(name, signal) {
+  const response = await ask('GET', jobPath(name, 'triggers'), { query: { _end: MAX_SHOWN_TRIGGERS }, signal });
+  return { earliest: await response.json(), total: Number(response.headers.get('X-Total-Count')) };
+}
+
 export function JobWaiting({ job, beat, allows }) {
-  const triggers = useLoad((signal) => get(jobPath(job.name, 'triggers'), {}, { signal }), [job.name, beat]);
+  const triggers = useLoad((signal) => loadTriggers(job.name, signal), [job.name, beat]);
   const groups = useLoad((signal) => Promise.all(job.concurrency_groups.map((name) => get(`groups/${encodeURIComponent(name)}`, {}, { signal }))),
     [job.name, beat, job.concurrency_groups.join(',')]);
-  const asked = triggers.data ?? [];
+  const asked = triggers.data?.earliest ?? [];
+  const more = (triggers.data?.total ?? 0) - asked.length;
   const used = groups.data?.filter((group) => group.running_count || group.waiting_count) ?? [];
   if (!asked.length && !used.length) return null;
   return html`<${Card} title="Waiting" flush><ul class="list">
     ${used.map((group) => html`<${Group} key=${group.name} group=${group} />`)}
     ${asked.map((trigger) => html`<${Asked} key=${trigger.run_id} job=${job} trigger=${trigger} mayRun=${allows('run')} reload=${triggers.reload} />`)}
+    ${more > 0 && html`<li><span class="what muted">To see ${counted(more, 'more run')}, use <code>dkron trigger list --job ${job.name}</code>.</span></li>`}
   </ul><//>`;
 }
 
