@@ -55,3 +55,10 @@ def test_the_time_limit_stops_etcd_and_runners(tmp_path: Path) -> None:
         program.send_signal(signal.SIGALRM)
         assert program.wait() == 1
     assert not pids & {pid for pid, words in read_all("cmdline") if any(words)}
+
+
+def test_a_burst_of_delayed_runs_survives_the_leader(tmp_path: Path) -> None:
+    with measuring(tmp_path, "bench/triggers_bench.py --runs 10000 --servers 3 --fault leader") as program:
+        output = program.communicate()[0]
+    assert program.returncode == 0, output
+    assert "10,000 were called, 0 of them twice" in output
