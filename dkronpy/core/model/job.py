@@ -234,8 +234,9 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     executor_config: ValueMap = {}
     """The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings."""
     ephemeral: bool = False
-    """Deletes the job after its first success. The setting `retention-ephemeral` says how long its history stays. A job
-    that has dependents or comes from a directory stays, but fires no more. A new one-time schedule always fires."""
+    """Deletes the job and its delayed runs after its first success. The setting `retention-ephemeral` says how long its
+    history stays. A job that has dependents or comes from a directory stays, but fires no more. A new one-time schedule
+    always fires."""
     starts_at: Time = None
     """The earliest time at which the schedule fires."""
     expires_at: Annotated[Time, AfterValidator(_validate_expiry)] = None
