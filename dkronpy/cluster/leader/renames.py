@@ -11,8 +11,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from functools import partial
+from itertools import islice
 from typing import Final
 
 from msgspec.structs import replace
@@ -31,7 +32,18 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import JobError, guard_unchanged
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, StoreConflictError, StoreError, list_all
+from dkronpy.storage.store.contract import (
+    MAX_COMMIT_BYTES,
+    MAX_COMMIT_PARTS,
+    Delete,
+    Guard,
+    Operation,
+    Put,
+    StoreConflictError,
+    StoreError,
+    commit_bytes,
+    list_all,
+)
 from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
@@ -200,8 +212,9 @@ class Renamer:
     async def _commit(self, commits: Sequence[_Commit]) -> None:
         """Make independent commits, and wait until the mirror shows them. Raises StoreError."""
         store = self._resources.store
-        for start in range(0, len(commits), _MAX_CONCURRENT_COMMITS):
-            batch = commits[start : start + _MAX_CONCURRENT_COMMITS]
+        # Nothing is scheduled meanwhile, and a job may have 100,000 triggers.
+        remaining = iter(commits) if len(commits) <= _MAX_CONCURRENT_COMMITS else _combine(commits)
+        while batch := [*islice(remaining, _MAX_CONCURRENT_COMMITS)]:
             calls = (store.commit([self._epoch_guard, *guards], operations) for guards, operations in batch)
             for result in await asyncio.gather(*calls, return_exceptions=True):
                 if isinstance(result, StoreConflictError) and result.key == self._epoch_guard.key:
@@ -212,6 +225,26 @@ class Renamer:
 
     async def _retry(self, work: Callable[[], Awaitable[None]]) -> None:
         await retry(work, (StoreError, HistoryError), "can't finish the rename of a job yet", lambda: _RETRY_SECONDS)
+
+
+def _combine(commits: Sequence[_Commit]) -> Iterator[_Commit]:
+    """Join consecutive commits, as far as every store accepts the result together with the guard of the epoch."""
+    guards: dict[str, Guard] = {}
+    operations: dict[str, Operation] = {}
+    size = 0
+    for new_guards, new_operations in commits:
+        parts = len(guards) + len(operations) + len(new_guards) + len(new_operations)
+        added = commit_bytes(new_guards, new_operations)
+        repeats_key = any(operation.key in operations for operation in new_operations)
+        if operations and (parts >= MAX_COMMIT_PARTS or size + added > MAX_COMMIT_BYTES // 2 or repeats_key):
+            yield [*guards.values()], [*operations.values()]
+            guards.clear()
+            operations.clear()
+            size = 0
+        guards |= {guard.key: guard for guard in new_guards}
+        operations |= {operation.key: operation for operation in new_operations}
+        size += added
+    yield [*guards.values()], [*operations.values()]
 
 
 def _move(key: str, new_key: str, value: object) -> list[Operation]:

@@ -96,6 +96,8 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return replace(execution, job=self.name(execution.job), origin=origin)
 
     def trigger(self, trigger: _Trigger) -> _Trigger:
+        if not trigger.parents and trigger.chain is None:
+            return trigger
         by = trigger.by
         for run in trigger.parents:
             by = ", ".join(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from aiohttp.test_utils import TestClient
@@ -61,6 +62,21 @@ async def test_everything_about_a_job_moves_with_it(node: ApiNode, api: TestClie
     assert await answer(api.get("/v1/jobs/a/executions")) == []
     await answer(api.post(link["path"]))
     assert [name for name, _ in node.mirror.triggers] == ["b", "b"]
+
+
+@pytest.mark.parametrize(("env_bytes", "most_commits"), [(1, 15), (30_000, 30)])
+async def test_many_delayed_runs_move_in_few_commits(
+    node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch, env_bytes: int, most_commits: int
+) -> None:
+    await create(api, "a")
+    for _ in range(100):
+        await answer(api.post("/v1/jobs/a/run", json={"at": "2030-01-01T00:00:00Z", "env": {"V": "x" * env_bytes}}))
+    before = node.mirror.triggers_by_job["a"].copy()
+    commit = AsyncMock(wraps=node.store.commit)
+    monkeypatch.setattr(node.store, "commit", commit)
+    await answer(rename(api, "a", "b"))
+    assert node.mirror.triggers_by_job == {"b": before}
+    assert 5 < commit.await_count <= most_commits
 
 
 async def test_a_ping_url_stays(node: ApiNode, api: TestClient) -> None:
