@@ -146,8 +146,10 @@ def test_important_jobs_go_first_and_other_jobs_take_turns() -> None:
 
 def test_an_urgent_delayed_run_starts_although_the_runs_in_flight_hold_up_a_burst(monkeypatch) -> None:
     monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 5)
-    world = with_burst()
+    world = with_burst(count=100)
     world.duration = 600 * SECOND
+    for _ in range(10):
+        world.trigger("remind")
     world.put(replace(REMIND, name="x-urgent", notify=URGENT))
     world.trigger("x-urgent", world.now + SECOND)
     world.advance(5 * SECOND)
@@ -214,9 +216,11 @@ def test_a_job_that_must_not_be_late_is_not_held_back() -> None:
 @pytest.mark.parametrize("returns", [True, False])
 def test_a_burst_waits_for_an_absent_node_as_long_as_one_run_does(returns: bool) -> None:
     world = with_burst(replace(REMIND, wait_for_target=10 * SECOND))
-    world.advance(15 * SECOND)
-    world.drained.add("n1")
-    world.advance(8 * SECOND)
+    for _ in range(2):  # The second absence ends after the deadline of the first.
+        world.drained.clear()
+        world.advance(7 * SECOND)
+        world.drained.add("n1")
+        world.advance(8 * SECOND)
     assert set(outcomes(world)) == {"success"}
     if returns:
         world.drained.clear()
