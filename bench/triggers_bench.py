@@ -101,11 +101,11 @@ def main() -> None:
     parser.add_argument("--shell", action="store_true")
     parser.add_argument("--servers", type=int, choices=REQUESTS_PER_SECOND, default=1)
     parser.add_argument("--fault", choices=["leader", "agent"])
-    parser.add_argument("--limit", type=int, default=600, help="give up after this many seconds")
     options = parser.parse_args()
     if options.fault == "leader" and options.servers == 1:
         parser.error("--fault leader needs --servers 3")
-    limit_time(options.limit)
+    seconds = 300 + options.runs // 200
+    limit_time(seconds)
     calls: list[Call] = []
     made = prepared("own", servers=options.servers, agents=1, options=["--profile=lan"])
     with receiving(calls.append) as url, made as (cluster, _):
@@ -119,9 +119,9 @@ def main() -> None:
             due = prepare_burst(cluster, url, options.runs)
             time.sleep(due - time.time())
         if options.fault:
-            until(lambda: count_outcomes(cluster).total() >= options.runs / 3, options.limit, "a third has ended")
+            until(lambda: count_outcomes(cluster).total() >= options.runs / 3, seconds, "a third has ended")
             cause_fault(cluster, options.fault)
-        until(lambda: count_outcomes(cluster).total() >= options.runs, options.limit, "all runs have ended")
+        until(lambda: count_outcomes(cluster).total() >= options.runs, seconds, "all runs have ended")
         print(f"{options.runs:,} runs took {time.time() - due:.1f} s: {dict(count_outcomes(cluster))}")
         time.sleep(2)
     if keys := [call.header("webhook-id") for call in calls if call.job == "remind"]:
