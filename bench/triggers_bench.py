@@ -36,7 +36,7 @@ from tests.support.waiting import until
 PROBES = ("urgent", "dependent", "ordinary")
 COUNTING = {"shell": "true", "command": "i=0; while [ $i -lt 2000 ]; do i=$((i + 1)); done"}
 REQUESTS_PER_SECOND = {1: 1500, 3: 600}
-"""A little less than this many servers can store. It decides how far ahead the runs are due."""
+"""A rate that the cluster safely reaches, by its number of servers. It decides how far ahead the runs are due."""
 
 
 def add_jobs(cluster: Cluster, url: str, *, in_shell: bool) -> None:

@@ -47,7 +47,7 @@ async def respond_counted(
     request: Request, items: Sequence[_Item], describe: Callable[[_Item], _Value], *, total: int = 0
 ) -> JsonResponse[list[_Value]]:
     """Return a response with the descriptions of the items, and with their number in a header. If they are a slice,
-    `total` is the number of all."""
+    `total` is the length of the whole list."""
     body = await join_array(encode(describe(item)) for item in items)
     return respond_bytes(request, body, headers={"X-Total-Count": str(total or len(items))})
 

@@ -212,7 +212,7 @@ class Renamer:
     async def _commit(self, commits: Sequence[_Commit]) -> None:
         """Make independent commits, and wait until the mirror shows them. Raises StoreError."""
         store = self._resources.store
-        # Nothing is scheduled meanwhile, and a job may have 100,000 triggers.
+        # Scheduling pauses while records move, and a job may have 100,000 triggers.
         remaining = iter(commits) if len(commits) <= _MAX_CONCURRENT_COMMITS else _combine(commits)
         while batch := [*islice(remaining, _MAX_CONCURRENT_COMMITS)]:
             calls = (store.commit([self._epoch_guard, *guards], operations) for guards, operations in batch)
@@ -228,7 +228,7 @@ class Renamer:
 
 
 def _combine(commits: Sequence[_Commit]) -> Iterator[_Commit]:
-    """Join consecutive commits, as far as every store accepts the result together with the guard of the epoch."""
+    """Merge consecutive commits into larger ones that every store accepts, with room left for the epoch's guard."""
     guards: dict[str, Guard] = {}
     operations: dict[str, Operation] = {}
     size = 0

@@ -15,13 +15,11 @@ from msgspec.structs import replace
 from dkronpy.core.model.runs.execution import ChainContext, Execution, NodeResult, ParentRun, Trigger, TriggerOrigin
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Env, Text
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import TimeNs, TimeRange
 
 MAX_SLOTS: Final = 100_000
 """The most runs that a concurrency group can allow at once."""
 MAX_EARLIER_PAUSES: Final = 20
-Period = tuple[TimeNs, TimeNs]
-"""A start and an end."""
 
 
 class Sweep(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -48,8 +46,8 @@ class Cursor(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     sweeps: tuple[Sweep, ...] = ()
     notified: TimeNs = 0
     """Notifications exist for all outage messages that were due up to this time."""
-    burst_periods: tuple[Period, ...] = ()
-    """When leaders were working on the current burst of triggers. That time does not make them late."""
+    burst_periods: tuple[TimeRange, ...] = ()
+    """When leaders were working on the current burst of triggers. That time does not count as lateness."""
 
     def decided_until(self, job: str) -> TimeNs:
         """Return the time up to which the cursor covers the fires of this job."""
@@ -277,12 +275,12 @@ class Backfill(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     parallel: int
     fires: tuple[TimeNs, ...]
     """The fires to run, oldest first."""
-    before: tuple[tuple[TimeNs, TimeNs], ...] = ()
+    before: tuple[TimeRange, ...] = ()
     """Ranges of fires (first, last) that earlier backfills of the job have run, oldest first."""
     cancelled: TimeNs = 0
     cancelled_by: str = ""
 
-    def covered_ranges(self, started: int) -> tuple[tuple[TimeNs, TimeNs], ...]:
+    def covered_ranges(self, started: int) -> tuple[TimeRange, ...]:
         """Return the ranges in `before`, merged with the first `started` fires of this backfill."""
         ranges = [*self.before, (self.fires[0], self.fires[started - 1])] if started else list(self.before)
         return merge_ranges(ranges)

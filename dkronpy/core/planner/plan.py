@@ -82,7 +82,7 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     scheduler.node_limits.write(step)
     small_runs_only = scheduler.last_step_was_full
     scheduler.last_step_was_full = not small_runs_only and not step.has_room(4)
-    # What is due comes last, so it can fill the step without starving the rest.
+    # Due fires and the burst of triggers come last, so they can fill the step without starving the rest.
     _start_due_runs(scheduler, step, now, max_changes)
     scheduler.hold.finish(step)  # This is last, because it must see every changed job state.
     is_heartbeat_due = scheduler.load.held_by and now - scheduler.last_step_at >= HEARTBEAT_INTERVAL_NS

@@ -31,7 +31,7 @@ from dkronpy.core.values.units import TimeNs
 
 # ---- Carries out triggers when they are due, or cancels them.
 #
-# A trigger for now runs as soon as the leader sees it. A trigger for a later time waits, and then has to meet the same
+# A trigger for now is due as soon as the leader sees it. One for a later time waits, and then has to meet the same
 # conditions as a scheduled run: pause, calendars, whether the job is enabled, and how late it may be.
 #
 # If many triggers are due at once, they form a burst, which only starts as fast as the cluster handles it. Waiting in
@@ -91,7 +91,7 @@ def start_burst(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottlenec
     """Carry out triggers of the burst while the step has room. If the others have to wait, return what for."""
     burst = scheduler.triggers.burst
     if not burst.size:
-        if not scheduler.triggers.ready:  # A new leader takes the oldest triggers of a burst for ordinary ones.
+        if not scheduler.triggers.ready:  # A new leader puts the burst's oldest triggers in `ready`.
             burst.periods = ()
         return None
 
@@ -184,8 +184,10 @@ def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now
         return Reason.EXCLUDED
     if job.disabled or not job.is_in_period(at):
         return Reason.DISABLED
+    if not record.is_planned:
+        return None
     late = now - record.at - (scheduler.triggers.burst.waiting_time(record.at) if may_be_late(job) else 0)
-    if not record.is_planned or late < ON_TIME_TOLERANCE_NS:
+    if late < ON_TIME_TOLERANCE_NS:
         return None
     if late > job.catchup.window:
         return Reason.OUTSIDE_WINDOW

@@ -10,6 +10,8 @@ TimeNs: TypeAlias = int
 """A point in time in nanoseconds. It counts from the Unix epoch, unless its description names a monotonic clock."""
 DurationNs: TypeAlias = int
 """A length of time in nanoseconds."""
+TimeRange: TypeAlias = tuple[TimeNs, TimeNs]
+"""A start and an end."""
 
 MILLISECOND: Final[DurationNs] = 1_000_000
 SECOND: Final[DurationNs] = 1_000 * MILLISECOND

@@ -15,11 +15,11 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import AdoptionProgress, EarlyFires, JobState
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.planner.state.rename import Rename, RenameStage
-from dkronpy.core.planner.timing.backlog import TimeRange, find_undecided_ranges, sweep_ranges
+from dkronpy.core.planner.timing.backlog import find_undecided_ranges, sweep_ranges
 from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule.base import iterate_fires
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import TimeNs, TimeRange
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.tables import MirrorTables
 from dkronpy.storage.store.contract import Delete, Operation, Put

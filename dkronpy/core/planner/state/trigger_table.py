@@ -8,14 +8,14 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from dkronpy.core.model.records import Period, TriggerRecord
+from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.planner.state.load import STALL_NS
-from dkronpy.core.values.units import DurationNs, TimeNs
+from dkronpy.core.values.units import DurationNs, TimeNs, TimeRange
 
 MIN_BURST_TRIGGERS: Final = 200
 """When this many triggers are ready at once, or a job has this many unfinished runs, further ones join the burst."""
 _MAX_REFUSED_LINES: Final = 128
-"""How many lines a step tries in vain. The next step continues with others."""
+"""A step stops looking after this many lines that must wait. The next step continues with the others."""
 _MAX_BURST_PERIODS: Final = 20
 
 
@@ -36,13 +36,13 @@ class Burst:
     """Triggers that are due, but only start when the cluster has room. Important jobs go first, and otherwise the
     lines take turns."""
 
-    def __init__(self, periods: tuple[Period, ...]) -> None:
+    def __init__(self, periods: tuple[TimeRange, ...]) -> None:
         self.lines: dict[tuple[str, bool], Line] = {}
         """The lines by job, and by whether they are delayed."""
         self.size = 0
         self.important_size = 0
         self.periods = periods
-        """When a leader was working on this burst. A gap is an outage."""
+        """When leaders were working on this burst. The gaps between these periods are outages."""
         self._turns = {True: deque[Line](), False: deque[Line]()}
         """The lines in the order of their turns, by whether they are important."""
 
@@ -87,7 +87,7 @@ class Burst:
 class TriggerTable:
     """The triggers by job and run id, and the queues in which they wait. A cancelled trigger may stay in a queue."""
 
-    def __init__(self, burst_periods: tuple[Period, ...]) -> None:
+    def __init__(self, burst_periods: tuple[TimeRange, ...]) -> None:
         self.ready = deque[tuple[str, int]]()
         """The triggers that the next plan carries out, unless they join the burst."""
         self.burst = Burst(burst_periods)

@@ -23,9 +23,8 @@ from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire, ea
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
-from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs, TimeRange
 
-TimeRange = tuple[TimeNs, TimeNs]
 DefinitionTimeline = Sequence[tuple[TimeNs, Job | None]]
 """A job's definitions, each with the time from which it applied. None means that the job did not exist."""
 MAX_EDIT_DELAY_NS = 60 * SECOND

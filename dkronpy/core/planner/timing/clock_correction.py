@@ -19,11 +19,11 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor, Pause, merge_ranges
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.timing.backlog import DefinitionTimeline, TimeRange, split_by_definition, sweep_ranges
+from dkronpy.core.planner.timing.backlog import DefinitionTimeline, split_by_definition, sweep_ranges
 from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
 from dkronpy.core.planner.timing.fires import compile_schedule, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs, TimeRange
 
 MAX_CLOCK_SKEW_NS = 2 * SECOND
 """Clocks that differ by no more than this count as equal. The leader just waits for such a time to arrive."""
