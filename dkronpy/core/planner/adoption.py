@@ -64,7 +64,8 @@ def _find_pressing_backlogs(scheduler: SchedulerState, limit: int) -> list[str]:
         preferred.popleft()
     if len(backlogs) == len(scheduler.edited):  # No sweep is under way, so the queue needs no search.
         return [*islice(scheduler.edited, limit)]
-    triggered = (name for name, _ in chain(scheduler.triggers.ready, islice(scheduler.triggers.burst.lines, limit)))
+    oldest_in_burst = (line.triggers[0] for line in scheduler.triggers.burst.lines.values())
+    triggered = (name for name, _ in chain(scheduler.triggers.ready, islice(oldest_in_burst, limit)))
     names = chain(scheduler.edited, triggered, preferred, scheduler.queue.to_check)
     return [*islice(filter(backlogs.__contains__, names), limit)]
 

@@ -26,7 +26,7 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule, schedule_env
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs
 
 # ---- Selects the past fires that a backfill runs, by the job's definitions and records.
 
@@ -208,6 +208,8 @@ def _waits_for_dependents(scheduler: SchedulerState, name: str, backfill: Backfi
     unfinished = {run.chain.time for run in runs_under_way(scheduler, steps) if run.chain.backfill == name}
     if len(unfinished) > backfill.parallel:
         return True
+    if not any(run.chain.backfill == name for job in steps for run in scheduler.state(job).met):
+        return False  # This saves a search through all backfills.
     for other, theirs in scheduler.backfills.items():
         started = backfill_progress(theirs, scheduler.state(other)).started
         if other == name or theirs.cancelled or started == len(theirs.fires) or theirs.fires[started] >= fire:
@@ -223,6 +225,10 @@ def _can_start(scheduler: SchedulerState, step: Step, job: Job) -> bool:
     # The queue has just had its turn, so the runs of other jobs that remain in it can't use a slot that is still free.
     is_blocked = next_queued_run(scheduler, job) or find_blocker(scheduler, job, new=False)
     if not step.has_room(3) or scheduler.is_paused or is_blocked:
+        return False
+    # Backfills come before due fires in a step. If these are late, they get every other second to themselves.
+    yields_to_fires = scheduler.load.is_behind and scheduler.now // SECOND % 2
+    if yields_to_fires or scheduler.load.busy.slows(job, scheduler.candidates):
         return False
     _, missing = find_nodes(scheduler, job)
     return missing is None or missing.reason is not Reason.NO_TARGET

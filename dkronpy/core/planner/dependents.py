@@ -4,6 +4,7 @@ The changes go into a step, which is one commit of limited size."""
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
@@ -48,7 +49,7 @@ def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -
     names = sorted(scheduler.dependents[run.job])
     run.dependents = tuple(name for name in names if _is_condition_met(scheduler.current(name), run.job, success))
     if run.dependents:
-        scheduler.ended_runs.append((run.job, run.group))
+        scheduler.add_ended_run(run)
 
 
 def _is_condition_met(job: Job | None, parent: str, success: bool) -> bool:
@@ -59,11 +60,18 @@ def _is_condition_met(job: Job | None, parent: str, success: bool) -> bool:
 def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Start the dependent jobs of runs that have ended, while the step has room. A run waits until the edits of its
     dependent jobs are adopted, because a job whose parents change forgets which conditions were met."""
+    for ended_runs in scheduler.ended_runs.values():
+        _start_dependents_of(scheduler, step, ended_runs, now)
+
+
+def _start_dependents_of(
+    scheduler: SchedulerState, step: Step, ended_runs: deque[tuple[str, int]], now: TimeNs
+) -> None:
     postponed: list[tuple[str, int]] = []
-    while scheduler.ended_runs and step.has_room(3):
-        run = scheduler.runs[scheduler.ended_runs[0]]
+    while ended_runs and step.has_room(3):
+        run = scheduler.runs[ended_runs[0]]
         if any(map(scheduler.has_unadopted_edit, run.dependents)):
-            postponed.append(scheduler.ended_runs.popleft())
+            postponed.append(ended_runs.popleft())
             continue
         parent = as_parent_run(run, scheduler.known_job(run.job))
         while run.dependents and step.has_room(3):
@@ -72,10 +80,10 @@ def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None
             trigger_dependent(scheduler, step, name, parent, now)
         step.put_run(run)
         if not run.dependents:
-            scheduler.ended_runs.popleft()
+            ended_runs.popleft()
             if run.may_leave_store:
                 remove_from_store(scheduler, step, run)
-    scheduler.ended_runs.extendleft(reversed(postponed))
+    ended_runs.extendleft(reversed(postponed))
 
 
 def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: ParentRun, now: TimeNs) -> None:
@@ -127,6 +135,6 @@ def runs_under_way(scheduler: SchedulerState, jobs: Collection[str]) -> Iterator
         for run in scheduler.runs.of_job(name):
             if run.dependents or not run.is_complete:
                 yield ParentRun(name, run.group, chain=run.first.chain)
-    for name, group in scheduler.triggers.ready if jobs else ():
-        if name in jobs and (record := scheduler.triggers.get(name, group)) and record.chain is not None:
-            yield ParentRun(name, group, chain=record.chain)
+    for name in jobs:
+        for group, chain in scheduler.triggers.chained.get(name, {}).items():
+            yield ParentRun(name, group, chain=chain)

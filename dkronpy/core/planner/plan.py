@@ -57,6 +57,8 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     # Runs end before others start: that frees their slots, and a run that is over must not count as an overlap.
     # Dependent jobs become triggers here, which can then start in the same step.
     apply_reports(scheduler, step, now)
+    if scheduler.last_step_was_full:
+        _run_late_phase(scheduler, step, now)
     results.apply_results(scheduler, step, now)
     start_dependents(scheduler, step, now)
     results.remove_archived_runs(scheduler, step)
@@ -78,7 +80,7 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     if not scheduler.hold.active:
         start_backfills(scheduler, step, now)
     # The observer (the alerts) runs late, so that it sees the final job states and takes no room from runs.
-    scheduler.observer.plan(step, now)
+    _plan_alerts(scheduler, step, now)
     scheduler.node_limits.write(step)
     small_runs_only = scheduler.last_step_was_full
     scheduler.last_step_was_full = not small_runs_only and not step.has_room(4)
@@ -99,6 +101,17 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     return step
 
 
+def _run_late_phase(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Let the late phases take turns at going first, because the early ones could fill every step for hours."""
+    phases = (start_triggers, _apply_kills, _start_retries, _resend_dispatches, start_queued, _plan_alerts)
+    scheduler.full_steps += 1
+    phases[scheduler.full_steps % len(phases)](scheduler, step, now)
+
+
+def _plan_alerts(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    scheduler.observer.plan(step, now)
+
+
 def _start_due_runs(scheduler: SchedulerState, step: Step, now: TimeNs, max_changes: int) -> None:
     """Decide due fires, for which `_begin_step` has kept a share free, and the burst of triggers. Whichever comes
     first takes the room on busy nodes, so the order changes every second."""
@@ -109,8 +122,11 @@ def _start_due_runs(scheduler: SchedulerState, step: Step, now: TimeNs, max_chan
     fires_held_by = start_due_fires(scheduler, step, now)
     burst_held_by = start_burst(scheduler, step, now)
     has_due_fires = scheduler.timeline.is_due(now)
-    has_leftovers = has_due_fires or scheduler.triggers.burst.size > 0
-    scheduler.load.finish_step(has_leftovers=has_leftovers, held_by=fires_held_by if has_due_fires else burst_held_by)
+    has_burst = scheduler.triggers.burst.size > 0
+    held_by = fires_held_by if has_due_fires else burst_held_by
+    if has_burst and burst_held_by is None:  # The step is full, and the next one can go on at once.
+        held_by = None
+    scheduler.load.finish_step(has_leftovers=has_due_fires or has_burst, held_by=held_by)
 
 
 def _begin_step(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step:

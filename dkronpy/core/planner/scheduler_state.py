@@ -31,7 +31,7 @@ from dkronpy.core.planner.state.load import POLL_INTERVAL_NS, Load
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, TriggerTable
+from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, LineKind, TriggerTable
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.planner.timing.definitions import JobDefinitions
 from dkronpy.core.planner.timing.exclusions import Exclusions
@@ -110,8 +110,8 @@ class SchedulerState(JobDefinitions):
         """Kills without a grace period."""
         self.backfills: dict[str, Backfill] = {}
         """Backfills that have not ended, by job."""
-        self.ended_runs: deque[tuple[str, int]] = deque()
-        """Finished runs whose dependent jobs have yet to be triggered."""
+        self.ended_runs = {True: deque[tuple[str, int]](), False: deque[tuple[str, int]]()}
+        """Finished runs whose dependent jobs have yet to be triggered, by whether any of those is important."""
         self.unarchived: list[Execution] = []
         """Results that the previous leader may not have written to the history."""
         self.digest_positions: dict[str, DigestPosition] = {}
@@ -128,6 +128,7 @@ class SchedulerState(JobDefinitions):
         """How long they can be read. The leader takes this from its settings."""
         self.last_step_at = now
         self.last_step_was_full = False
+        self.full_steps = 0
         self.loading = self._load(snapshot, prepared or PreparedTimeline(), now)
         """Each iteration loads a run or a few jobs, so that the caller can let other tasks run in between."""
         if not load_incrementally:
@@ -142,8 +143,6 @@ class SchedulerState(JobDefinitions):
             run = Run(executions, snapshot.dependents.get(key, ()))
             run.reports_sent = snapshot.reports_sent.intersection(run.executions)
             self.add_run(run)
-            if run.dependents:
-                self.ended_runs.append(key)
             self.unarchived.extend(execution for execution in executions if execution.state.is_final)
             yield
         self.jobs.update(snapshot.jobs)
@@ -159,6 +158,10 @@ class SchedulerState(JobDefinitions):
             for edit in edits:
                 self.add_edit(name, edit)
         self.begin_edits(now)
+        for run in self.runs.values():
+            if run.dependents:
+                self.add_ended_run(run)
+                yield
         for name, group in sorted(snapshot.triggers, key=itemgetter(1)):
             self.add_trigger(name, group, snapshot.triggers[name, group])
             yield
@@ -212,7 +215,7 @@ class SchedulerState(JobDefinitions):
         may_adopt = (self.edited or self.preferred_backlogs) and (self.newly_edited or self.load.has_backlog_turns)
         may_catch_up = may_adopt or ((self.backlogs or self.cursor.sweeps) and not self.load.busy)
         # Requests and dependent jobs may also be waiting for a backlog, which a busy cluster polls for.
-        may_start = (has_requests or self.ended_runs) and not (self.backlogs and self.load.busy)
+        may_start = (has_requests or any(self.ended_runs.values())) and not (self.backlogs and self.load.busy)
         has_leftovers = may_catch_up or self.node_limits.unwritten
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
@@ -226,7 +229,7 @@ class SchedulerState(JobDefinitions):
             times.append(check)
         if self.triggers.burst.size:
             times.append(self.load.next_look)
-        if self.queue.throttled or self.backlogs:
+        if self.queue.throttled or self.backlogs or (self.backfills and self.load.busy):
             times.append(now + POLL_INTERVAL_NS)
         if inbox.started:
             times.append(next(iter(inbox.started.values())).at + inbox.start_report_delay)
@@ -276,6 +279,19 @@ class SchedulerState(JobDefinitions):
         if run.external:
             check_at = self.now + EXTERNAL_RUN_RETENTION_NS
             self.external_run_checks.append((check_at, run.job, run.group, run.first.reported))
+
+    def add_ended_run(self, run: Run) -> None:
+        """Note that the run's dependent jobs have to be triggered."""
+        is_important = any(map(self.is_important, filter(None, map(self.jobs.get, run.dependents))))
+        self.ended_runs[is_important].append((run.job, run.group))
+
+    def is_ahead_of_dependents(self, name: str) -> bool:
+        """Return whether further runs of the job should wait, because the dependent jobs of earlier runs have yet to
+        start. While the leader can't even make the triggers fast enough, that goes for all parents."""
+        if name not in self.dependents:
+            return False
+        is_leader_behind = self.triggers.has_many_chained and bool(self.ended_runs[False])
+        return is_leader_behind or (name, LineKind.DEPENDENTS) in self.triggers.burst.lines
 
     def unused_run_id(self, job: str, group: int) -> int:
         """Return `group`, or the next number that no run or trigger of the job has."""

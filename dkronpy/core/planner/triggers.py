@@ -4,7 +4,6 @@ All changes go into a step, which is one commit of limited size."""
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import islice
@@ -23,7 +22,7 @@ from dkronpy.core.planner.missing_nodes import next_queued_run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
 from dkronpy.core.planner.state.load import Bottleneck
-from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, Line
+from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, Line, LineKind
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.planner.timing.lanes import may_be_late
@@ -35,7 +34,8 @@ from dkronpy.core.values.units import TimeNs
 # conditions as a scheduled run: pause, calendars, whether the job is enabled, and how late it may be.
 #
 # If many triggers are due at once, they form a burst, which only starts as fast as the cluster handles it. Waiting in
-# the burst doesn't make a run too late: somebody has asked for each one, and no later run makes up for it.
+# the burst doesn't make a run too late: somebody has asked for each one, and no later run makes up for it. Many
+# triggers of dependent jobs form a burst too. Their parents then wait for them, or the burst would grow without end.
 
 MAX_SORTED_TRIGGERS_PER_STEP: Final = 5000
 
@@ -45,16 +45,19 @@ def start_triggers(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     triggers = scheduler.triggers
     for name, group in islice(triggers.take_due(now), MAX_SORTED_TRIGGERS_PER_STEP):
         if _delayed_joins_burst(scheduler, name):
-            _add_to_burst(scheduler, name, group, is_delayed=True)
+            _add_to_burst(scheduler, name, LineKind.DELAYED, (name, group))
         else:
             triggers.ready.append((name, group))
-    postponed: deque[tuple[str, int]] = deque()
-    while triggers.ready and step.has_room(2):
-        name, group = triggers.ready.popleft()
-        if _immediate_joins_burst(scheduler, name, group):
-            _add_to_burst(scheduler, name, group, is_delayed=False)
-        elif not _carry_out(scheduler, step, name, group, now):
-            postponed.append((name, group))
+    postponed: list[tuple[str, int]] = []
+    while triggers.ready:
+        trigger = triggers.ready.popleft()
+        if (line := _find_line(scheduler, *trigger)) is not None:
+            _add_to_burst(scheduler, *line, trigger)
+        elif not step.has_room(2):
+            postponed.append(trigger)
+            break
+        elif not _carry_out(scheduler, step, *trigger, now):
+            postponed.append(trigger)
     triggers.ready.extendleft(reversed(postponed))
 
 
@@ -62,29 +65,37 @@ def _delayed_joins_burst(scheduler: SchedulerState, name: str) -> bool:
     """Return whether a delayed trigger that is due has to wait for its turn. A steady stream of them never crowds a
     step, but shows in the load."""
     burst = scheduler.triggers.burst
-    if (name, True) in burst.lines or scheduler.has_many_triggers(name):
+    if (name, LineKind.DELAYED) in burst.lines or scheduler.has_many_triggers(name):
         return True
     job = scheduler.jobs.get(name)
     congestion = scheduler.load.busy if burst.size >= MIN_BURST_TRIGGERS else scheduler.load.swamped
     return job is not None and congestion.affects(job, scheduler.candidates) and not scheduler.is_important(job)
 
 
-def _immediate_joins_burst(scheduler: SchedulerState, name: str, group: int) -> bool:
-    """Return whether a request to run now is one of so many that it has to wait for its turn. Steps of chains and
-    reruns never do, because a job with several parents only looks for those among the ready triggers."""
+def _find_line(scheduler: SchedulerState, name: str, group: int) -> tuple[str, LineKind] | None:
+    """Return the line in which a ready trigger has to wait for its turn, if it is one of too many."""
     job = scheduler.jobs.get(name)
     record = scheduler.triggers.get(name, group)
-    if job is None or record is None or record.is_planned or record.chain is not None or record.rerun_of:
-        return False
-    unfinished = len(scheduler.runs.in_flight.get(name, ())) + len(scheduler.queue.by_job.get(name, ()))
-    if (name, False) in scheduler.triggers.burst.lines or unfinished >= MIN_BURST_TRIGGERS:
-        return True
-    return scheduler.load.swamped.slows(job, scheduler.candidates) and not scheduler.is_important(job)
+    if job is None or record is None or record.is_planned or record.rerun_of:
+        return None
+    lines = scheduler.triggers.burst.lines
+    if record.parents:
+        # With several parents, the first is always the same one, so the job's runs keep their order.
+        line = record.parents[0].job, LineKind.DEPENDENTS
+        is_crowded = line in lines or scheduler.triggers.has_many_chained
+    else:
+        line = name, LineKind.IMMEDIATE
+        unfinished = len(scheduler.runs.in_flight.get(name, ())) + len(scheduler.queue.by_job.get(name, ()))
+        if line in lines or unfinished >= MIN_BURST_TRIGGERS:
+            return line
+        is_crowded = False
+    must_wait = is_crowded or scheduler.load.swamped.slows(job, scheduler.candidates)
+    return line if must_wait and not scheduler.is_important(job) else None
 
 
-def _add_to_burst(scheduler: SchedulerState, name: str, group: int, *, is_delayed: bool) -> None:
-    is_important = name in scheduler.jobs and scheduler.is_important(scheduler.jobs[name])
-    scheduler.triggers.burst.add(name, group, is_delayed=is_delayed, is_important=is_important)
+def _add_to_burst(scheduler: SchedulerState, name: str, kind: LineKind, trigger: tuple[str, int]) -> None:
+    job = scheduler.jobs.get(trigger[0])
+    scheduler.triggers.burst.add(name, kind, trigger, is_important=job is not None and scheduler.is_important(job))
 
 
 def start_burst(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
@@ -96,7 +107,7 @@ def start_burst(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottlenec
         return None
 
     def take_oldest(line: Line) -> bool:
-        if _must_wait(scheduler, line, now) or not _carry_out(scheduler, step, line.name, line.groups[0], now):
+        if _must_wait(scheduler, line, now) or not _carry_out(scheduler, step, *line.triggers[0], now):
             return False
         if line.name not in scheduler.queue.by_job:
             line.node_deadline = 0
@@ -109,19 +120,26 @@ def start_burst(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottlenec
 
 def _must_wait(scheduler: SchedulerState, line: Line, now: TimeNs) -> bool:
     """Return whether the line's oldest trigger would start a run for which the cluster has no room."""
-    job = scheduler.jobs.get(line.name)
-    record = scheduler.triggers.get(line.name, line.groups[0])
-    if job is None or record is None or (line.is_delayed and (record.at > now or not may_be_late(job))):
+    name, group = line.triggers[0]
+    job = scheduler.jobs.get(name)
+    record = scheduler.triggers.get(name, group)
+    is_delayed = line.kind is LineKind.DELAYED
+    if job is None or record is None or (is_delayed and (record.at > now or not may_be_late(job))):
         return False
-    if (queued := next_queued_run(scheduler, job)) is not None and queued.reason == Reason.NO_TARGET:
+    if line.kind is LineKind.DEPENDENTS and line.name not in job.parents:
+        return False  # An edit may have reversed the chain, and then each job would wait for the other.
+    queued = None if line.kind is LineKind.DEPENDENTS else next_queued_run(scheduler, job)
+    if queued is not None and queued.reason == Reason.NO_TARGET:
         # The line waits only as long as its first run. Otherwise, each run would wait anew for a node that is gone.
         line.node_deadline = line.node_deadline or queued.not_before
         lacks_room = now < line.node_deadline
     elif line.is_important and scheduler.triggers.burst.important_size <= MIN_BURST_TRIGGERS:
         lacks_room = False
-    elif line.is_delayed:
+    elif scheduler.is_ahead_of_dependents(name):
+        lacks_room = True
+    elif is_delayed:
         lacks_room = scheduler.load.busy.affects(job, scheduler.candidates)
-    else:  # A request to run now doesn't wait for other runs to end, which could take hours.
+    else:  # A run that is wanted now doesn't wait for other runs to end, which could take hours.
         lacks_room = scheduler.load.busy.slows(job, scheduler.candidates)
     return lacks_room and _skip_reason(scheduler, job, record, now) is None
 

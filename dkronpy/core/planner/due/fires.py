@@ -22,10 +22,11 @@ from dkronpy.core.model.runs.execution import Obstacle, Reason
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision, run_id_for
 from dkronpy.core.planner.state.load import Bottleneck
+from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires, unpack_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, next_fire
-from dkronpy.core.planner.timing.lanes import WaitingFire
+from dkronpy.core.planner.timing.lanes import WaitingFire, may_be_late
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs
@@ -36,6 +37,8 @@ MAX_SORTED_FIRES_PER_STEP: Final = 5000
 OLDEST_FIRE_INTERVAL_TURNS: Final = 10
 """One in this many turns goes to the oldest fire, whatever its lane, so that no job starves."""
 MAX_FIRES_PER_RECORD: Final = 1000
+PARENT_CATCHUP_INTERVAL_NS: Final = 500 * MILLISECOND
+"""A job with many dependents catches up one fire in this time. All at once, they would multiply the next burst."""
 
 
 def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
@@ -45,7 +48,8 @@ def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottl
     if head is None or head[0] > now:
         return None
     is_adopting = scheduler.has_pending_adoption
-    if timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS or (is_adopting and scheduler.load.busy):
+    may_hold_some = scheduler.triggers.has_many_chained or (is_adopting and scheduler.load.busy)
+    if timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS or may_hold_some:
         return _Turns(scheduler, step, now, is_adopting).take()
     return None if is_adopting else _decide_in_order(scheduler, step, now)
 
@@ -127,7 +131,12 @@ class _Turns:
             if may_run or self._has_expired(oldest):
                 timeline.turns = 0
                 return oldest if may_run else None
-        return timeline.front(self._must_wait, self.scheduler.load.busy.stuck_destination)
+        return timeline.front(self._must_wait, self._stuck_at)
+
+    def _stuck_at(self, job: Job) -> str:
+        """Return what keeps the job waiting, if that may not apply to the jobs behind it."""
+        is_parent = job.name in self.scheduler.dependents
+        return self.scheduler.load.busy.stuck_destination(job) or ("its dependents" if is_parent else "")
 
     def _has_completed_second(self, fire: WaitingFire) -> bool:
         cursor = self.scheduler.cursor
@@ -139,6 +148,9 @@ class _Turns:
             return True
         scheduler = self.scheduler
         load = scheduler.load
+        if self._waits_for_dependents(job, can_wait):
+            self.held_by = load.busy.bottleneck or (Bottleneck.NODES if load.busy else Bottleneck.LEADER)
+            return True
         congestion = load.busy if can_wait else load.swamped
         if not congestion.affects(job, scheduler.candidates):
             return False
@@ -146,6 +158,20 @@ class _Turns:
             return False
         self.held_by = congestion.bottleneck or Bottleneck.NODES
         return True
+
+    def _waits_for_dependents(self, job: Job, can_wait: bool) -> bool:
+        """Return whether chains that have begun should go on before this job begins another."""
+        scheduler = self.scheduler
+        if job.name not in scheduler.dependents or not may_be_late(job):
+            return False
+        runs = (scheduler.runs[job.name, group] for group in scheduler.runs.in_flight.get(job.name, ()))
+        just_started = sum(self.now - run.decided_at < PARENT_CATCHUP_INTERVAL_NS for run in runs)
+        is_ahead = (
+            scheduler.is_ahead_of_dependents(job.name)
+            or (can_wait and scheduler.triggers.has_many_chained)
+            or just_started * len(scheduler.dependents[job.name]) >= MIN_BURST_TRIGGERS
+        )
+        return is_ahead and not scheduler.is_important(job)
 
     def _has_expired(self, waiting: WaitingFire) -> bool:
         """Return whether the fire has become too late while it waited for other runs to end. It needs no run then, and

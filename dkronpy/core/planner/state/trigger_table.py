@@ -1,4 +1,5 @@
-"""The triggers that the leader has yet to carry out. A *delayed* trigger is one that was requested for a later time."""
+"""The triggers that the leader has yet to carry out. A *delayed* trigger is one that was requested for a later time.
+A *chained* trigger belongs to a chain of dependent jobs."""
 
 from __future__ import annotations
 
@@ -6,9 +7,11 @@ import heapq
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Final
+from enum import Enum, auto
+from typing import Final, TypeVar
 
 from dkronpy.core.model.records import TriggerRecord
+from dkronpy.core.model.runs.execution import ChainContext
 from dkronpy.core.planner.state.load import STALL_NS
 from dkronpy.core.values.units import DurationNs, TimeNs, TimeRange
 
@@ -18,16 +21,27 @@ _MAX_REFUSED_LINES: Final = 128
 """A step stops looking after this many lines that must wait. The next step continues with the others."""
 _MAX_BURST_PERIODS: Final = 20
 
+_Value = TypeVar("_Value")
+
+
+class LineKind(Enum):
+    """Which triggers a line holds. A job has a line for each kind, so that one kind doesn't wait behind another."""
+
+    DELAYED = auto()
+    IMMEDIATE = auto()
+    DEPENDENTS = auto()
+    """The triggers that the job's runs have made for its dependent jobs."""
+
 
 @dataclass(slots=True)
 class Line:
-    """The run ids of one job's triggers in the burst, oldest first. Delayed triggers have a line of their own, so
-    that a request to run now doesn't wait behind them."""
+    """Triggers in the burst that belong to the job `name`."""
 
     name: str
-    is_delayed: bool
+    kind: LineKind
     is_important: bool
-    groups: deque[int] = field(default_factory=deque[int])
+    triggers: deque[tuple[str, int]] = field(default_factory=deque[tuple[str, int]])
+    """The triggers as (job, run id), oldest first."""
     node_deadline: TimeNs = 0
     """Until when the triggers wait for an absent node, or 0 if they have not had to."""
 
@@ -37,8 +51,7 @@ class Burst:
     lines take turns."""
 
     def __init__(self, periods: tuple[TimeRange, ...]) -> None:
-        self.lines: dict[tuple[str, bool], Line] = {}
-        """The lines by job, and by whether they are delayed."""
+        self.lines: dict[tuple[str, LineKind], Line] = {}
         self.size = 0
         self.important_size = 0
         self.periods = periods
@@ -46,11 +59,12 @@ class Burst:
         self._turns = {True: deque[Line](), False: deque[Line]()}
         """The lines in the order of their turns, by whether they are important."""
 
-    def add(self, name: str, group: int, *, is_delayed: bool, is_important: bool) -> None:
-        if (line := self.lines.get((name, is_delayed))) is None:
-            line = self.lines[name, is_delayed] = Line(name, is_delayed, is_important)
+    def add(self, name: str, kind: LineKind, trigger: tuple[str, int], *, is_important: bool) -> None:
+        """Add the trigger to the line of the job `name`."""
+        if (line := self.lines.get((name, kind))) is None:
+            line = self.lines[name, kind] = Line(name, kind, is_important)
             self._turns[is_important].append(line)
-        line.groups.append(group)
+        line.triggers.append(trigger)
         self.size += 1
         self.important_size += line.is_important
 
@@ -63,13 +77,13 @@ class Burst:
                 if not take_oldest(line):
                     refused.append(line)
                     continue
-                line.groups.popleft()
+                line.triggers.popleft()
                 self.size -= 1
                 self.important_size -= line.is_important
-                if line.groups:
+                if line.triggers:
                     turns.append(line)
                 else:
-                    del self.lines[line.name, line.is_delayed]
+                    del self.lines[line.name, line.kind]
             turns.extend(refused)
 
     def note_progress(self, now: TimeNs) -> None:
@@ -95,6 +109,9 @@ class TriggerTable:
         """This leader's own triggers, which it must ignore when the store's watch echoes them: they may have run."""
         self._records: dict[str, dict[int, TriggerRecord]] = {}
         self._count = 0
+        self.chained: dict[str, dict[int, ChainContext]] = {}
+        """The chains of the chained triggers, by job and run id."""
+        self._chained_count = 0
         self._later: list[tuple[TimeNs, TimeNs, str, int]] = []
         """A heap of delayed triggers, as (time to check, time of the request, job, run id)."""
 
@@ -106,16 +123,25 @@ class TriggerTable:
         """Add a new trigger, which the caller must then put in a queue."""
         self._records.setdefault(name, {})[group] = record
         self._count += 1
+        if record.chain is not None:
+            self.chained.setdefault(name, {})[group] = record.chain
+            self._chained_count += 1
 
     def pop(self, name: str, group: int) -> TriggerRecord:
-        record = self._records[name].pop(group)
-        if not self._records[name]:
-            del self._records[name]
+        record = _pop_nested(self._records, name, group)
         self._count -= 1
+        if record.chain is not None:
+            _pop_nested(self.chained, name, group)
+            self._chained_count -= 1
         if len(self._later) > 3 * self._count:  # Cancelled triggers must not take memory until their time.
             self._later = [entry for entry in self._later if self.get(*entry[2:]) is not None]
             heapq.heapify(self._later)
         return record
+
+    @property
+    def has_many_chained(self) -> bool:
+        """Whether so many chained triggers are waiting that further ones belong in the burst."""
+        return self._chained_count >= MIN_BURST_TRIGGERS
 
     # ---- Delayed triggers that wait for their time.
 
@@ -136,3 +162,10 @@ class TriggerTable:
         """Yield the delayed triggers that are to be checked, in the order of their times and then of their requests."""
         while self._later and self._later[0][0] <= now:
             yield heapq.heappop(self._later)[2:]
+
+
+def _pop_nested(by_job: dict[str, dict[int, _Value]], name: str, group: int) -> _Value:
+    value = by_job[name].pop(group)
+    if not by_job[name]:
+        del by_job[name]
+    return value

@@ -1,0 +1,209 @@
+"""Too many dependent jobs, retries or backfills keep no other work waiting, and take bounded memory."""
+
+from __future__ import annotations
+
+from collections import Counter
+from unittest.mock import Mock
+
+import pytest
+from msgspec.structs import replace
+
+from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.core.model.job import Catchup, Job, RetryPolicy
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
+from dkronpy.core.planner import scheduler_state, triggers
+from dkronpy.core.planner.due import fires
+from dkronpy.core.planner.state import trigger_table
+from dkronpy.core.planner.state.load import Congestion
+from dkronpy.core.values.units import SECOND
+from tests.conftest import seeds
+from tests.simulation.core.test_backfills import done, wanted
+from tests.simulation.core.test_scheduling import run
+from tests.simulation.guarantee.test_overload import (
+    TICK,
+    UNLIMITED,
+    URGENT,
+    CrashingWorld,
+    SlowWorld,
+    add_crowd,
+    check_counts,
+    small_limits,  # noqa: F401
+)
+
+PARENT = Job("parent", 0, schedule="* * * * * *", catchup=Catchup(10 * SECOND), tags={"node": "n1"})
+
+
+@pytest.fixture(autouse=True)
+def small_bursts(monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in (scheduler_state, trigger_table, triggers, fires):
+        monkeypatch.setattr(module, "MIN_BURST_TRIGGERS", 5)
+
+
+def limited_by(limit: str) -> SlowWorld:
+    world = SlowWorld(1, nodes=2)
+    world.starts["n1"] = 4 if limit == "node" else UNLIMITED
+    world.writes = 4 if limit == "history" else UNLIMITED
+    if limit == "leader":
+        world.steps, world.max_parts = 1, 40
+    world.take_lead()
+    return world
+
+
+def add_family(world: SlowWorld, parent: Job, dependents: int, node: str = "n1") -> None:
+    world.put(parent)
+    for number in range(dependents):
+        world.put(Job(f"step-{parent.name}-{number:03}", 0, parent_job=parent.name, tags={"node": node}))
+
+
+def successes(world: SlowWorld) -> Counter[str]:
+    return Counter(each.job for each in world.history.values() if each.state is ExecutionState.SUCCESS)
+
+
+@pytest.mark.parametrize("limit", ["node", "history", "leader"])
+@pytest.mark.parametrize(("parents", "each"), [(2, 60), (20, 6)])
+def test_parents_wait_for_their_dependents_and_other_jobs_overtake_them(limit: str, parents: int, each: int) -> None:
+    world = limited_by(limit)
+    for number in range(parents):
+        add_family(world, replace(PARENT, name=f"parent-{number}"), each)
+    world.put(replace(PARENT, name="x-ordinary", schedule="@every 1s"))
+    world.put(replace(PARENT, name="x-urgent"))
+    world.put(Job("x-child", 0, parent_job="x-urgent", notify=URGENT, tags={"node": "n1"}))
+    world.advance(5 * SECOND)
+    since = world.now
+    most_triggers = overloaded_seconds = 0
+    for _ in range(40):
+        world.advance(SECOND)
+        most_triggers = max(most_triggers, len(world.store.triggers))
+        overloaded_seconds += world.scheduler.load.is_overloaded
+    assert len(world.delays("x-", since)) >= 115
+    assert max(world.delays("x-", since)) <= SECOND
+    assert len(world.delays("step-", since)) > 900
+    assert most_triggers < 400
+    assert world.most_runs < 120
+    assert overloaded_seconds >= 20  # The cluster catches up for a moment when all parents give up fires at once.
+    world.finish()
+    runs = successes(world)
+    for name, job in world.store.jobs.items():
+        if job.parents:
+            assert runs[name] == runs[job.parent_job] > 1
+        else:
+            check_counts(world, name, world.store.edits[name])
+
+
+def test_a_small_chain_takes_turns_with_a_large_one() -> None:
+    world = limited_by("node")
+    add_family(world, PARENT, 300)
+    add_family(world, replace(PARENT, name="small"), 1)
+    world.advance(20 * SECOND)
+    assert len(world.delays("step-small")) >= 18
+    assert max(world.delays("step-small") + world.delays("small")) <= SECOND
+
+
+def test_the_burst_of_a_job_waits_for_its_dependents() -> None:
+    world = limited_by("node")
+    add_family(world, replace(PARENT, schedule="@manually"), 10)
+    for _ in range(100):
+        world.trigger("parent", world.now + SECOND)
+    world.advance(10 * SECOND)
+    assert 20 < len(world.delays("parent")) < 70
+    world.advance(30 * SECOND)
+    assert set(successes(world).values()) == {100}
+
+
+def test_reversing_a_chain_in_a_burst_blocks_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = limited_by("nothing")
+    world.duration = 3 * SECOND
+    first = replace(PARENT, name="first", schedule="@manually")
+    add_family(world, first, 1)
+    world.put(second := replace(first, name="second", schedule="", parent_job="first"))
+    for name in ("first", "second"):
+        world.advance(2 * SECOND)
+        for _ in range(5):
+            world.trigger(name)
+    world.advance(SECOND // 2)
+    with monkeypatch.context() as busy:
+        busy.setattr(Congestion, "slows", lambda *_: True)
+        world.advance(SECOND)
+        world.put(replace(second, schedule="@manually", parent_job=""))
+        world.put(replace(first, schedule="", parent_job="second"))
+        world.advance(3 * SECOND)
+        assert any(name == "first" for name, _ in world.store.triggers)
+    world.advance(30 * SECOND)
+    assert not world.store.triggers
+
+
+def test_a_job_with_two_parents_joins_the_runs_of_the_same_cycle_in_a_burst() -> None:
+    world = limited_by("node")
+    add_family(world, replace(PARENT, name="root", schedule="@manually"), 40)
+    parents = Parent("step-root-000"), Parent("step-root-039")
+    world.put(Job("join", 0, depends_on=Dependency(parents), tags={"node": "n1"}))
+    for _ in range(4):
+        world.trigger("root")
+    world.advance(15 * SECOND)
+    joins = [each for each in world.history.values() if each.job == "join"]
+    assert len(joins) == 4
+    for join in joins:
+        assert len({world.history[parent.job, parent.group, 1, "n1"].origin.by for parent in join.origin.parents}) == 1
+
+
+def test_backfills_share_a_busy_node_with_fires() -> None:
+    world = limited_by("node")
+    add_crowd(world, 60)
+    world.put(replace(PARENT, name="x-ordinary", schedule="@every 1s"))
+    for number in range(20):
+        world.put(replace(PARENT, name=f"past-{number}", schedule="@manually"))
+        world.backfill(f"past-{number}", wanted(world, 40, parallel=10))
+    world.advance(20 * SECOND)
+    assert max(world.delays("x-ordinary")) <= SECOND
+    assert len(world.delays("crowd")) > 200
+    assert len(world.delays("past")) > 200
+    assert world.most_runs < 80
+    world.finish()
+    assert all(len(done(world, f"past-{number}")) == 40 for number in range(20))
+
+
+def test_alerts_and_queued_runs_get_room_while_retries_fill_every_step() -> None:
+    world = limited_by("leader")
+    world.fail_rate = 1
+    for number in range(100):
+        world.put(Job(f"failing-{number}", 0, schedule="@manually", retries=100, retry=RetryPolicy(TICK, 1)))
+        world.trigger(f"failing-{number}")
+    world.limit("single", 1)
+    world.put(Job("queued", 0, schedule="@manually", concurrency_groups=("single",), tags={"node": "n1"}))
+    world.advance(10 * SECOND)
+    rooms = []
+    world.scheduler.observer = Mock(wraps=world.scheduler.observer, plan=lambda step, _: rooms.append(step.has_room(4)))
+    for _ in range(3):
+        world.trigger("queued")
+    world.advance(15 * SECOND)
+    assert len(world.scheduler.runs.retries) + len(world.scheduler.inbox.ended) > 50
+    assert sum(rooms) >= 10
+    assert len(world.delays("queued")) == 3
+
+
+@pytest.mark.parametrize("seed", seeds(6, full=200))
+def test_every_dependent_has_one_outcome_with_new_leaders_edits_pauses_and_backfills(seed: int) -> None:
+    world = CrashingWorld(11_000 + seed)
+    world.now += 777  # A backfill's run takes the time as its id, which must not be that of a fire.
+    world.take_lead()
+    add_family(world, PARENT, 12)
+    add_family(world, replace(PARENT, name="other", schedule="*/3 * * * * *"), 3, node="n2")
+    add_family(world, world.store.jobs["step-parent-000"], 4)
+    run(world, 5)
+    world.backfill("parent", wanted(world, 5, parallel=2))
+    for number in range(8):
+        run(world, world.rng.randint(2, 6))
+        job = world.rng.choice([*world.store.jobs.values()])
+        world.put(replace(job, priority=world.rng.choice([0, 0, 1])))
+        if number in (3, 4):
+            world.pause(number == 3)
+    world.speed_up()
+    run(world, 20)
+    world.finish()
+    assert not world.store.triggers
+    assert len(done(world, "parent")) == 5
+    runs = successes(world)
+    paused = Counter(each.job for each in world.history.values() if each.reason == Reason.PAUSED)
+    for name, job in world.store.jobs.items():
+        if job.parents:
+            assert runs[name] + paused[name] == runs[job.parent_job], name
