@@ -14,6 +14,8 @@ from dkronpy.core.planner import dependents
 from dkronpy.core.planner.ancestry.kinship import Kinship
 from dkronpy.core.planner.chains import find_side_parents
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.state import trigger_table
+from dkronpy.core.planner.state.load import Congestion
 from dkronpy.core.related_runs.reruns import build_rerun
 from dkronpy.core.values.units import DAY, SECOND
 from tests.conftest import seeds
@@ -68,6 +70,7 @@ def finish(world: World) -> None:
 
 def play(seed: int) -> ChainChecker:
     world = World(seed, nodes=2)
+    world.now += 777  # A backfill's run takes the time as its id, which must not be that of a fire.
     rng = world.rng
     world.duration = rng.choice([SECOND // 2, 3 * SECOND])
     world.fail_rate = rng.choice([0.05, 0.2])
@@ -99,6 +102,14 @@ def play(seed: int) -> ChainChecker:
 
 @pytest.mark.parametrize("seed", seeds(10, full=500))
 def test_each_step_runs_once_after_its_own_parents(seed: int) -> None:
+    play(seed).check()
+
+
+@pytest.mark.parametrize("seed", seeds(4, full=200))
+def test_steps_that_wait_in_a_burst_still_find_their_own_parents(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    rng = random.Random(seed)
+    monkeypatch.setattr(trigger_table, "MIN_BURST_TRIGGERS", 1)
+    monkeypatch.setattr(Congestion, "slows", lambda *_: rng.random() < 0.6)
     play(seed).check()
 
 

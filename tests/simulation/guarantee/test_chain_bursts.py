@@ -8,14 +8,13 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.job import Catchup, Job, RetryPolicy
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner import scheduler_state, triggers
 from dkronpy.core.planner.due import fires
 from dkronpy.core.planner.state import trigger_table
 from dkronpy.core.planner.state.load import Congestion
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import DAY, SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_backfills import done, wanted
 from tests.simulation.core.test_scheduling import run
@@ -112,38 +111,28 @@ def test_the_burst_of_a_job_waits_for_its_dependents() -> None:
 
 def test_reversing_a_chain_in_a_burst_blocks_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     world = limited_by("nothing")
-    world.duration = 3 * SECOND
-    first = replace(PARENT, name="first", schedule="@manually")
-    add_family(world, first, 1)
+    world.duration = DAY
+    add_family(world, first := replace(PARENT, name="first", schedule="@manually"), 1)
     world.put(second := replace(first, name="second", schedule="", parent_job="first"))
-    for name in ("first", "second"):
-        world.advance(2 * SECOND)
-        for _ in range(5):
-            world.trigger(name)
-    world.advance(SECOND // 2)
+    for name in ("first", "second") * 5:
+        world.trigger(name)
+    world.advance(SECOND)
+
+    def end_runs(name: str) -> None:
+        running = world.nodes["n1"].running
+        running.update({key: world.now for key in running if key[0] == name})
+        world.advance(SECOND)
+
     with monkeypatch.context() as busy:
         busy.setattr(Congestion, "slows", lambda *_: True)
-        world.advance(SECOND)
+        end_runs("first")
         world.put(replace(second, schedule="@manually", parent_job=""))
         world.put(replace(first, schedule="", parent_job="second"))
-        world.advance(3 * SECOND)
+        world.advance(SECOND)
+        end_runs("second")
         assert any(name == "first" for name, _ in world.store.triggers)
-    world.advance(30 * SECOND)
+    world.advance(5 * SECOND)
     assert not world.store.triggers
-
-
-def test_a_job_with_two_parents_joins_the_runs_of_the_same_cycle_in_a_burst() -> None:
-    world = limited_by("node")
-    add_family(world, replace(PARENT, name="root", schedule="@manually"), 40)
-    parents = Parent("step-root-000"), Parent("step-root-039")
-    world.put(Job("join", 0, depends_on=Dependency(parents), tags={"node": "n1"}))
-    for _ in range(4):
-        world.trigger("root")
-    world.advance(15 * SECOND)
-    joins = [each for each in world.history.values() if each.job == "join"]
-    assert len(joins) == 4
-    for join in joins:
-        assert len({world.history[parent.job, parent.group, 1, "n1"].origin.by for parent in join.origin.parents}) == 1
 
 
 def test_backfills_share_a_busy_node_with_fires() -> None:
@@ -186,10 +175,11 @@ def test_every_dependent_has_one_outcome_with_new_leaders_edits_pauses_and_backf
     world = CrashingWorld(11_000 + seed)
     world.now += 777  # A backfill's run takes the time as its id, which must not be that of a fire.
     world.take_lead()
-    add_family(world, PARENT, 12)
-    add_family(world, replace(PARENT, name="other", schedule="*/3 * * * * *"), 3, node="n2")
+    parent = replace(PARENT, starts_at=world.now + 8 * SECOND)  # By then, the leader knows all dependents.
+    add_family(world, parent, 12)
+    add_family(world, replace(parent, name="other", schedule="*/3 * * * * *"), 3, node="n2")
     add_family(world, world.store.jobs["step-parent-000"], 4)
-    run(world, 5)
+    run(world, 12)
     world.backfill("parent", wanted(world, 5, parallel=2))
     for number in range(8):
         run(world, world.rng.randint(2, 6))
