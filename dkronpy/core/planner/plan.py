@@ -104,8 +104,8 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
 def _run_late_phase(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Let the late phases take turns at going first, because the early ones could fill every step for hours."""
     phases = (start_triggers, _apply_kills, _start_retries, _resend_dispatches, start_queued, _plan_alerts)
-    scheduler.full_steps += 1
-    phases[scheduler.full_steps % len(phases)](scheduler, step, now)
+    scheduler.late_phase_turns += 1
+    phases[scheduler.late_phase_turns % len(phases)](scheduler, step, now)
 
 
 def _plan_alerts(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:

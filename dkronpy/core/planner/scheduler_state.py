@@ -128,7 +128,8 @@ class SchedulerState(JobDefinitions):
         """How long they can be read. The leader takes this from its settings."""
         self.last_step_at = now
         self.last_step_was_full = False
-        self.full_steps = 0
+        self.late_phase_turns = 0
+        """How often a late phase of the plan has gone first. This decides which one is next."""
         self.loading = self._load(snapshot, prepared or PreparedTimeline(), now)
         """Each iteration loads a run or a few jobs, so that the caller can let other tasks run in between."""
         if not load_incrementally:

@@ -82,15 +82,15 @@ def _find_line(scheduler: SchedulerState, name: str, group: int) -> tuple[str, L
     if record.parents:
         # With several parents, the first is always the same one, so the job's runs keep their order.
         line = record.parents[0].job, LineKind.DEPENDENTS
-        is_crowded = line in lines or scheduler.triggers.has_many_chained
+        is_one_of_many = line in lines or scheduler.triggers.has_many_chained
     else:
         line = name, LineKind.IMMEDIATE
         unfinished = len(scheduler.runs.in_flight.get(name, ())) + len(scheduler.queue.by_job.get(name, ()))
-        if line in lines or unfinished >= MIN_BURST_TRIGGERS:
-            return line
-        is_crowded = False
-    must_wait = is_crowded or scheduler.load.swamped.slows(job, scheduler.candidates)
-    return line if must_wait and not scheduler.is_important(job) else None
+        is_one_of_many = line in lines or unfinished >= MIN_BURST_TRIGGERS
+    if not is_one_of_many and not scheduler.load.swamped.slows(job, scheduler.candidates):
+        return None
+    # An important job only ever waits behind its own triggers.
+    return line if (is_one_of_many and not record.parents) or not scheduler.is_important(job) else None
 
 
 def _add_to_burst(scheduler: SchedulerState, name: str, kind: LineKind, trigger: tuple[str, int]) -> None:

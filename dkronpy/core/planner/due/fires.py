@@ -135,8 +135,9 @@ class _Turns:
 
     def _stuck_at(self, job: Job) -> str:
         """Return what keeps the job waiting, if that may not apply to the jobs behind it."""
-        is_parent = job.name in self.scheduler.dependents
-        return self.scheduler.load.busy.stuck_destination(job) or ("its dependents" if is_parent else "")
+        if destination := self.scheduler.load.busy.stuck_destination(job):
+            return destination
+        return "its dependents" if self._waits_for_dependents(job, can_wait=True) else ""
 
     def _has_completed_second(self, fire: WaitingFire) -> bool:
         cursor = self.scheduler.cursor
