@@ -159,13 +159,13 @@ def _carry_out(scheduler: SchedulerState, step: Step, name: str, group: int, now
 
 
 def cancel_trigger(scheduler: SchedulerState, step: Step, key: ExecutionKey, now: TimeNs) -> bool:
-    """Cancel the trigger with this key, unless it has been carried out. Return False if the leader doesn't know its job
-    yet, in which case the caller must try again later."""
+    """Cancel the trigger with this key, unless it has been carried out. Return False if the leader has yet to adopt
+    its job, or an edit that may be a deletion. The caller must then try again later."""
     name, group, attempt, node = key
     record = scheduler.triggers.get(name, group)
     if record is None or attempt or node:
         return True
-    if name not in scheduler.jobs and scheduler.awaits_edit(name, record.at):
+    if scheduler.has_unadopted_edit(name) or (name not in scheduler.jobs and scheduler.awaits_edit(name, record.at)):
         return False
     _consume_trigger(scheduler, step, name, group, now, scheduler.kills[key])
     return True

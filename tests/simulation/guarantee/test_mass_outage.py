@@ -223,3 +223,20 @@ def test_many_overdue_runs_do_not_delay_the_message_about_an_urgent_one() -> Non
     assert all(world.store.states[name].outage for name in running)
     world.run(MINUTE, TICK)
     assert count_reports(world)["urgent"] == 1
+
+
+def test_runs_that_ended_without_a_leader_are_not_overdue_while_their_results_wait() -> None:
+    world = Watched()
+    world.duration, world.fail_rate, world.max_parts = 20 * SECOND, 0, 12
+    world.take_lead()
+    for number in range(200):
+        world.put(Job(f"job-{number}", schedule="@manually", expected=MINUTE))
+        world.trigger(f"job-{number}")
+    world.run(2 * SECOND)
+    world.crash()
+    world.advance(10 * MINUTE, tick=MINUTE)
+    world.take_lead()
+    world.alerts.next_overdue_check = 0
+    while world.step():
+        assert not any(state.outage for state in world.store.states.values())
+    assert len(world.history) == 200

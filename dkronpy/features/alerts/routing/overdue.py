@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import last_finished_execution
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import AUTOMATIC_TRIGGERS, Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.counters import DURATION_SAMPLE_SIZE
@@ -38,17 +39,19 @@ def record_overdue_runs(alerts: AlertState, step: Step, now: TimeNs) -> None:
             return
         alerts.unchecked_jobs.extend(alerts.scheduler.runs.in_flight | alerts.scheduler.queue.by_job)
     alerts.next_overdue_check = now + CHECK_INTERVAL_NS  # The pause after a long check leaves room for notifications.
+    # A new leader can have more results than one step takes. Their executions only seem to be running.
+    ended = {report.key for report in alerts.scheduler.inbox.ended} if step.has_room(1) else set[ExecutionKey]()
     while alerts.unchecked_jobs and step.has_room(1):
-        _check_job(alerts, step, alerts.unchecked_jobs.popleft(), now)
+        _check_job(alerts, step, alerts.unchecked_jobs.popleft(), ended, now)
 
 
-def _check_job(alerts: AlertState, step: Step, name: str, now: TimeNs) -> None:
+def _check_job(alerts: AlertState, step: Step, name: str, ended: set[ExecutionKey], now: TimeNs) -> None:
     """Record the job's overdue runs. This changes at most one record: the job's state."""
     scheduler = alerts.scheduler
     paused = scheduler.is_paused
     for run in _unfinished_runs(scheduler, name):
         for execution in run.executions.values():
-            job = None if execution.state.is_final else scheduler.job_of(execution)
+            job = None if execution.state.is_final or execution.key in ended else scheduler.job_of(execution)
             if (
                 job is None
                 or is_shadow_job(scheduler, job.name)
