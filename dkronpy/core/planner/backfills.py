@@ -226,7 +226,7 @@ def _can_start(scheduler: SchedulerState, step: Step, job: Job) -> bool:
     is_blocked = next_queued_run(scheduler, job) or find_blocker(scheduler, job, new=False)
     if not step.has_room(3) or scheduler.is_paused or is_blocked:
         return False
-    # Backfills come before due fires in a step. If these are late, they get every other second to themselves.
+    # Backfills come before due fires in a step. While fires are late, backfills pause every other second.
     yields_to_fires = scheduler.load.is_behind and scheduler.now // SECOND % 2
     if yields_to_fires or scheduler.load.busy.slows(job, scheduler.candidates):
         return False

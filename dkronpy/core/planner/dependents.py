@@ -135,6 +135,5 @@ def runs_under_way(scheduler: SchedulerState, jobs: Collection[str]) -> Iterator
         for run in scheduler.runs.of_job(name):
             if run.dependents or not run.is_complete:
                 yield ParentRun(name, run.group, chain=run.first.chain)
-    for name in jobs:
         for group, chain in scheduler.triggers.chained.get(name, {}).items():
             yield ParentRun(name, group, chain=chain)

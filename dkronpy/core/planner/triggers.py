@@ -80,7 +80,7 @@ def _find_line(scheduler: SchedulerState, name: str, group: int) -> tuple[str, L
         return None
     lines = scheduler.triggers.burst.lines
     if record.parents:
-        # With several parents, the first is always the same one, so the job's runs keep their order.
+        # A job that needs several parents always uses the line of the first, so its runs keep their order.
         line = record.parents[0].job, LineKind.DEPENDENTS
         is_one_of_many = line in lines or scheduler.triggers.has_many_chained
     else:

@@ -38,7 +38,7 @@ OLDEST_FIRE_INTERVAL_TURNS: Final = 10
 """One in this many turns goes to the oldest fire, whatever its lane, so that no job starves."""
 MAX_FIRES_PER_RECORD: Final = 1000
 PARENT_CATCHUP_INTERVAL_NS: Final = 500 * MILLISECOND
-"""A job with many dependents catches up one fire in this time. All at once, they would multiply the next burst."""
+"""A job with many dependents catches up at most one fire per interval, because each of its runs causes a burst."""
 
 
 def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
