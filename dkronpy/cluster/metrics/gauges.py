@@ -116,12 +116,12 @@ class LeaderView:
 
     @property
     def throttling_seconds(self) -> float:
-        """How long queued runs have been waiting for busy nodes."""
+        """How long queued runs or retries have been waiting for busy nodes."""
         return self.scheduler.load.throttling_duration(self.now()) / 1e9
 
     @property
     def bottleneck(self) -> Bottleneck | None:
-        """What limits the cluster, if it has more fires or queued runs than it can handle."""
+        """What limits the cluster, if it has more runs to start than it can handle."""
         load = self.scheduler.load
         if load.is_overloaded:
             return load.bottleneck
@@ -144,11 +144,12 @@ class LeaderGauges(Collector):
             return
         scheduler = leader.scheduler
         waiting = sum(map(len, scheduler.queue.by_job.values()))
+        retries = len(scheduler.runs.retries) + len(scheduler.due_retries)
         unavailable = leader.history_unavailable_seconds()
         for name, help_text, value in (
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag_seconds),
             ("dkron_jobs", "Scheduled jobs, without shadows.", len(scheduler.jobs) - len(scheduler.shadows)),
-            ("dkron_queued_executions", "Retries that are not due yet.", len(scheduler.runs.retries)),
+            ("dkron_queued_executions", "Retries that wait for their time or their turn.", retries),
             ("dkron_groups_in_flight", "Runs that have not ended.", scheduler.runs.in_flight_count),
             ("dkron_fires_waiting", "Fires that wait for their turn or for a node.", waiting),
             ("dkron_groups_in_store", "Runs not yet moved to the history.", len(scheduler.runs)),

@@ -6,28 +6,23 @@ fire the leader has decided."""
 
 from __future__ import annotations
 
-import heapq
-
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted, Inventory, KillExecution
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner import results
 from dkronpy.core.planner.adoption import adopt_edits, purge_deleted_jobs
 from dkronpy.core.planner.backfills import start_backfills
 from dkronpy.core.planner.counters import reset_counters
-from dkronpy.core.planner.dependents import remove_from_store, start_dependents
+from dkronpy.core.planner.dependents import start_dependents
+from dkronpy.core.planner.due.attempts import killed_before_start, resend_dispatches, start_retries
 from dkronpy.core.planner.due.fires import start_due_fires
 from dkronpy.core.planner.external_runs import apply_reports, check_external_runs
-from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired
-from dkronpy.core.planner.queued import is_stopped_by_disabling, skip_queued_run, start_queued
-from dkronpy.core.planner.reassign import reassign, reassign_retry
+from dkronpy.core.planner.missing_nodes import Blocker
+from dkronpy.core.planner.queued import skip_queued_run, start_queued
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import dispatch_execution
 from dkronpy.core.planner.state.load import HEARTBEAT_INTERVAL_NS, STALL_NS
 from dkronpy.core.planner.step import MAX_STEP_BYTES, Step, max_step_bytes
-from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
 from dkronpy.core.planner.trials import plan_trials
 from dkronpy.core.planner.triggers import cancel_trigger, count_imported, start_burst, start_triggers
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -72,8 +67,8 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     # Kills come before retries and the queue, so that a waiting run is cancelled instead of started and then killed.
     _apply_kills(scheduler, step, now)
     _reset_counters(scheduler, step)
-    _start_retries(scheduler, step, now)
-    _resend_dispatches(scheduler, step, now)
+    start_retries(scheduler, step, now)
+    resend_dispatches(scheduler, step, now)
     # Queued runs get free slots before backfills and new fires do.
     start_queued(scheduler, step, now)
     scheduler.hold.plan(step, now)
@@ -103,7 +98,7 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
 
 def _run_late_phase(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Let the late phases take turns at going first, because the early ones could fill every step for hours."""
-    phases = (start_triggers, _apply_kills, _start_retries, _resend_dispatches, start_queued, _plan_alerts)
+    phases = (start_triggers, _apply_kills, start_retries, resend_dispatches, start_queued, _plan_alerts)
     scheduler.late_phase_turns += 1
     phases[scheduler.late_phase_turns % len(phases)](scheduler, step, now)
 
@@ -233,15 +228,10 @@ def _apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             skip_queued_run(scheduler, step, cancelled, Blocker(Reason.CANCELLED), now)
             step.handled_requests.add(("kills", key))
         elif execution.state is ExecutionState.QUEUED or execution.is_unsent:
-            results.end_execution(scheduler, step, _killed_before_start(execution, now), now)
+            results.end_execution(scheduler, step, killed_before_start(execution, now), now)
         else:
             step.kills.append(KillExecution(key, key in scheduler.forced_kills))
     scheduler.new_kills.extend(postponed)
-
-
-def _killed_before_start(execution: Execution, now: TimeNs) -> Execution:
-    error = f"ended while it waited for its {'next attempt' if execution.attempt > 1 else 'node'}"
-    return replace(execution, state=ExecutionState.KILLED, finished=now, error=error)
 
 
 def _reset_counters(scheduler: SchedulerState, step: Step) -> None:
@@ -253,91 +243,3 @@ def _reset_counters(scheduler: SchedulerState, step: Step) -> None:
         is_for_predecessor = job is not None and until < job.created
         if name in scheduler.states and not is_for_predecessor:
             step.set_state(scheduler.states, name, reset_counters(scheduler.states[name], until))
-
-
-def _start_retries(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    retries = scheduler.runs.retries
-    while retries and retries[0][0] <= now and step.has_room(4, scheduler.runs.of_execution(retries[0][1])):
-        _, key = heapq.heappop(retries)
-        execution = scheduler.runs.execution(key)
-        if execution is None or execution.state is not ExecutionState.QUEUED:
-            continue
-        job = scheduler.job_of(execution)
-        if job is None:
-            result = replace(execution, state=ExecutionState.KILLED, finished=now, error="the job was deleted")
-            results.end_execution(scheduler, step, result, now)
-        elif not _end_if_undispatchable(scheduler, step, job, execution, now):
-            spool = scheduler.spools.get(execution.node, "")
-            sent = replace(execution, state=ExecutionState.DISPATCHED, epoch=scheduler.epoch, spool=spool)
-            results.replace_execution(scheduler, step, sent)
-            if not reassign_retry(scheduler, step, job, sent):
-                dispatch_execution(scheduler, step, job, sent)
-
-
-def _resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Send the dispatches that their nodes don't have, unless it is too late."""
-    resend = scheduler.inbox.resend
-    # A node's refusal may still wait in the inbox. It will reassign the execution, so sending the dispatch again would
-    # start it on two nodes.
-    reported = {report.key for report in scheduler.inbox.ended} if resend else ()
-    while resend and step.has_room(4, scheduler.runs.of_execution(next(iter(resend)))):
-        key = next(iter(resend))
-        del resend[key]
-        execution = scheduler.runs.execution(key)
-        if execution is None or execution.state is not ExecutionState.DISPATCHED or key in reported:
-            continue
-        spool = scheduler.spools.get(execution.node)
-        if spool is None or execution.spool not in ("", spool):
-            continue  # The node has disconnected. It will list its executions when it reconnects.
-        job = scheduler.job_of(execution) or tried_definition(scheduler.state(execution.job))
-        if job is None:
-            _withdraw_for_deleted_job(scheduler, step, execution, now)
-            continue
-        if _end_if_undispatchable(scheduler, step, job, execution, now):
-            continue
-        if results.withdraw_if_refused(scheduler, step, job, execution, now):
-            continue
-        fault = scheduler.start_failures.without_runner.get(execution.node)
-        if fault and reassign(scheduler, step, execution, fault):
-            continue
-        if not execution.spool:
-            execution = replace(execution, spool=spool)
-            results.replace_execution(scheduler, step, execution)
-        dispatch_execution(scheduler, step, job, execution)
-
-
-def _withdraw_for_deleted_job(scheduler: SchedulerState, step: Step, execution: Execution, now: TimeNs) -> None:
-    """Skip an execution that its node never got, and whose job is gone.
-
-    A fire that a wrong clock has dispatched early is forgotten instead. Its record would outlive the job's
-    history, and a new job of this name must be able to run the fire when it is due."""
-    run = scheduler.runs[execution.job, execution.group]
-    state = scheduler.state(execution.job)
-    early = early_fires(state)
-    is_sole_execution = execution.trigger is Trigger.SCHEDULE and execution.attempt == len(run.executions) == 1
-    if state.early is not None and is_sole_execution and execution.fire > now and contains_fire(early, execution.fire):
-        others = replace(state.early, fires=pack_fires(fire for fire in early if fire != execution.fire))
-        step.set_state(scheduler.states, execution.job, replace(state, early=others))
-        scheduler.runs.end_run(run)
-        remove_from_store(scheduler, step, run)
-    else:
-        results.end_execution(
-            scheduler, step, Blocker(Reason.DELETED).apply_to(execution, ExecutionState.SKIPPED, finished=now), now
-        )
-
-
-def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
-    """End the execution if it may no longer be dispatched, and return whether it was ended."""
-    has_begun = execution.attempt > 1 or len(scheduler.runs[execution.job, execution.group].executions) > 1
-    if execution.key in scheduler.kills:
-        result = _killed_before_start(execution, now)
-    elif not has_begun and is_stopped_by_disabling(scheduler, job, execution):
-        result = Blocker(Reason.DISABLED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
-    elif scheduler.is_from_trial_restore(execution.fire):
-        result = Blocker(Reason.PAUSED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
-    elif is_dispatch_expired(scheduler, job, execution, now):
-        result = Blocker(Reason.OUTSIDE_WINDOW).apply_to(execution, ExecutionState.MISSED, finished=now)
-    else:
-        return False
-    results.end_execution(scheduler, step, result, now)
-    return True

@@ -27,6 +27,7 @@ from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.start_failures import StartFailures
 from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.state.due_retries import DueRetries, RetryLine
 from dkronpy.core.planner.state.load import POLL_INTERVAL_NS, Load
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
@@ -93,6 +94,7 @@ class SchedulerState(JobDefinitions):
         self.start_failures = StartFailures()
         self.queue = RunQueue(snapshot.group_limits)
         self.runs = RunTable(self.queue)
+        self.due_retries = DueRetries()
         self.load = Load(self.inbox, self.runs, self.jobs)
         self.triggers = TriggerTable(snapshot.cursor.burst_periods)
         self.imported_runs: dict[str, ImportedRuns] = dict(snapshot.imported)
@@ -217,7 +219,8 @@ class SchedulerState(JobDefinitions):
         may_catch_up = may_adopt or ((self.backlogs or self.cursor.sweeps) and not self.load.busy)
         # Requests and dependent jobs may also be waiting for a backlog, which a busy cluster polls for.
         may_start = (has_requests or any(self.ended_runs.values())) and not (self.backlogs and self.load.busy)
-        has_leftovers = may_catch_up or self.node_limits.unwritten
+        may_retry = not all(map(self.must_retries_wait, self.due_retries.lines()))
+        has_leftovers = may_catch_up or may_retry or self.node_limits.unwritten
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
@@ -230,7 +233,7 @@ class SchedulerState(JobDefinitions):
             times.append(check)
         if self.triggers.burst.size:
             times.append(self.load.next_look)
-        if self.queue.throttled or self.backlogs or (self.backfills and self.load.busy):
+        if self.queue.throttled or self.due_retries or self.backlogs or (self.backfills and self.load.busy):
             times.append(now + POLL_INTERVAL_NS)
         if inbox.started:
             times.append(next(iter(inbox.started.values())).at + inbox.start_report_delay)
@@ -293,6 +296,16 @@ class SchedulerState(JobDefinitions):
             return False
         is_leader_behind = self.triggers.has_many_chained and bool(self.ended_runs[False])
         return is_leader_behind or (name, LineKind.DEPENDENTS) in self.triggers.burst.lines
+
+    def is_congested(self, line: RetryLine) -> bool:
+        """Return whether a retry from this line would add to a backlog. Retries for an absent node never do, and they
+        must count as dispatched, so that they are given up if the node doesn't return."""
+        congestion = self.load.swamped if line.is_important else self.load.busy
+        return line.node in self.spools and congestion.slows_node(line.node)
+
+    def must_retries_wait(self, line: RetryLine) -> bool:
+        """Return whether the line has to wait. It gets some turns despite congestion, or fires could starve it."""
+        return self.is_congested(line) and not self.load.has_backlog_turns
 
     def unused_run_id(self, job: str, group: int) -> int:
         """Return `group`, or the next number that no run or trigger of the job has."""

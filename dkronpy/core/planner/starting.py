@@ -292,4 +292,5 @@ def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, executio
         parents=build_parents_file(execution),
     )
     step.dispatches.append(PendingDispatch(message, execution.spool))
-    scheduler.load.add_dispatch(execution.key)
+    if execution.spool:  # An absent node doesn't get the dispatch, and must not look busy when it returns.
+        scheduler.load.add_dispatch(execution.key)

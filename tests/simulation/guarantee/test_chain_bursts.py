@@ -165,7 +165,7 @@ def test_alerts_and_queued_runs_get_room_while_retries_fill_every_step() -> None
     for _ in range(3):
         world.trigger("queued")
     world.advance(15 * SECOND)
-    assert len(world.scheduler.runs.retries) + len(world.scheduler.inbox.ended) > 50
+    assert len(world.scheduler.runs.retries) + len(world.scheduler.due_retries) + len(world.scheduler.inbox.ended) > 50
     assert sum(rooms) >= 10
     assert len(world.delays("queued")) == 3
 

@@ -1,1 +1,1 @@
-"""Decides the fires that are due, also when there are more than the cluster can run."""
+"""Decides the fires and retries that are due, also when there are more than the cluster can run."""

@@ -84,7 +84,7 @@ class Congestion:
 
     def slows(self, job: Job, candidates: CandidateNodes) -> bool:
         """Return whether the leader, the history or the job's nodes have a backlog, which they are working off."""
-        if self.bottleneck not in (None, Bottleneck.NODES):
+        if self._slows_all:
             return True
         if not self.nodes:
             return False
@@ -94,6 +94,14 @@ class Congestion:
             return False
         spare = max(len(matches.in_session) - matches.limit, 0)
         return len(self.nodes.intersection(matches.in_session)) > spare
+
+    def slows_node(self, node: str) -> bool:
+        """Like `slows`, for an execution whose node is already chosen."""
+        return self._slows_all or node in self.nodes
+
+    @property
+    def _slows_all(self) -> bool:
+        return self.bottleneck not in (None, Bottleneck.NODES)
 
     def stuck_destination(self, job: Job) -> str:
         """Return the job's destination if it is stuck, or else an empty string."""
@@ -140,7 +148,7 @@ class Load:
         self._throttling_since: TimeNs = 0
         self._throttled_at: TimeNs = 0
         self._backlog_turns = 0.0
-        """How many fires of pressing backlogs, such as those of edited jobs, may be decided although the cluster is
+        """How many runs of pressing backlogs (retries, and the fires of edited jobs) may start although the cluster is
         busy. Time adds turns, and so does each fire that overtakes these backlogs, so they never starve."""
         self._now: TimeNs = 0
         self._queues = defaultdict[str, _NodeQueue](_NodeQueue)
@@ -265,14 +273,14 @@ class Load:
         return len(queue.dequeued) < MIN_NODE_QUEUE_DISPATCHES or queue.dequeued[0] <= queue.total_starts
 
     def note_throttled(self) -> None:
-        """Note that queued runs are waiting for room on a node."""
+        """Note that queued runs or retries are waiting for room on a node."""
         if not self.is_throttling(self._now):
             self._throttling_since = self._now
         self._throttled_at = self._now
 
     def is_throttling(self, now: TimeNs) -> bool:
-        """Return whether queued runs have recently waited for busy nodes. Short gaps don't count, because a commit can
-        take seconds, and a node's line is empty while its jobs are tried."""
+        """Return whether queued runs or retries have recently waited for busy nodes. Short gaps don't count, because a
+        commit can take seconds, and a node's line is empty while its jobs are tried."""
         return now - self._throttled_at <= STALL_NS
 
     def throttling_duration(self, now: TimeNs) -> DurationNs:
@@ -298,13 +306,13 @@ class Load:
         self._backlog_turns += 1
 
     def use_backlog_turns(self, count: int) -> None:
-        """Note that this many fires of a pressing backlog were decided."""
+        """Note that this many runs of a pressing backlog have had their turn."""
         if self.busy:
             self._backlog_turns -= count
 
     @property
     def has_backlog_turns(self) -> bool:
-        """Whether fires of pressing backlogs may be decided."""
+        """Whether runs of pressing backlogs may start."""
         return not self.busy or self._backlog_turns >= 1
 
     @property

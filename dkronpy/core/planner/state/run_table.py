@@ -27,7 +27,7 @@ class RunTable(dict[tuple[str, int], Run]):
         self.trials: set[str] = set()
         """The names of the trials in flight."""
         self.retries: list[tuple[TimeNs, ExecutionKey]] = []
-        """A heap of retries with the time at which they start."""
+        """A heap of retries with the time at which they are due."""
 
     def add_run(self, run: Run) -> None:
         self[run.job, run.group] = run

@@ -154,7 +154,8 @@ def behind_faults(host: FeatureHost) -> FaultsByAlarm:
     if lead is None or (bottleneck := lead.bottleneck) is None:
         return {}
     if (throttled_seconds := lead.throttling_seconds) > lead.lag_seconds:
-        amount = f"Queued runs have been waiting for busy nodes for {format_approximate_duration(throttled_seconds)}."
+        duration = format_approximate_duration(throttled_seconds)
+        amount = f"Queued runs or retries have been waiting for busy nodes for {duration}."
     elif lead.lag_seconds < OVERLOADED_AFTER_NS / SECOND and (waiting := lead.scheduler.triggers.burst.size):
         amount = f"A burst of triggered runs is due, with {waiting:,} yet to start."
     else:

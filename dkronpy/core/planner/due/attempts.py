@@ -1,0 +1,153 @@
+"""Dispatches the attempts of runs that are already decided: retries, and dispatches that their nodes never got.
+
+After an outage, thousands of retries can be due at once. They wait in the leader while their node is busy, because
+urgent runs could not overtake them on the node."""
+
+from __future__ import annotations
+
+import heapq
+
+from msgspec.structs import replace
+
+from dkronpy.core.model.job import Job, tried_definition
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.planner import results
+from dkronpy.core.planner.dependents import remove_from_store
+from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired
+from dkronpy.core.planner.queued import is_stopped_by_disabling
+from dkronpy.core.planner.reassign import reassign, reassign_retry
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting import dispatch_execution
+from dkronpy.core.planner.state.due_retries import RetryLine
+from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
+from dkronpy.core.values.units import TimeNs
+
+
+def start_retries(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Start the retries that are due, as far as the step and their nodes have room."""
+    retries = scheduler.runs.retries
+    while retries and retries[0][0] <= now:
+        if (execution := scheduler.runs.execution(heapq.heappop(retries)[1])) is not None:
+            scheduler.due_retries.add(_line_of(scheduler, execution), execution.key)
+    for line in scheduler.due_retries.lines():
+        _serve_line(scheduler, step, line, now)
+
+
+def _line_of(scheduler: SchedulerState, retry: Execution) -> RetryLine:
+    if (job := scheduler.job_of(retry)) is None:  # Giving the retry up needs no node.
+        return RetryLine("", is_important=True)
+    return RetryLine(retry.node, scheduler.is_important(job))
+
+
+def _serve_line(scheduler: SchedulerState, step: Step, line: RetryLine, now: TimeNs) -> None:
+    while (key := scheduler.due_retries.first(line)) is not None:
+        execution = scheduler.runs.execution(key)
+        if execution is None or not (execution.state is ExecutionState.QUEUED or execution.is_unsent):
+            scheduler.due_retries.remove_first(line)  # It has ended while it waited.
+            continue
+        if scheduler.must_retries_wait(line):
+            if line.node in scheduler.load.busy.nodes:
+                scheduler.load.note_throttled()
+            return
+        if not step.has_room(4, scheduler.runs.of_execution(key)):
+            return
+        scheduler.due_retries.remove_first(line)
+        scheduler.inbox.resend.pop(key, None)  # If its node has just reconnected, it must not get the retry twice.
+        if scheduler.is_congested(line):
+            scheduler.load.use_backlog_turns(1)
+        (_resend if execution.is_unsent else _start_retry)(scheduler, step, execution, now)
+
+
+def _start_retry(scheduler: SchedulerState, step: Step, retry: Execution, now: TimeNs) -> None:
+    job = scheduler.job_of(retry)
+    if job is None:
+        result = replace(retry, state=ExecutionState.KILLED, finished=now, error="the job was deleted")
+        results.end_execution(scheduler, step, result, now)
+    elif not _end_if_undispatchable(scheduler, step, job, retry, now):
+        spool = scheduler.spools.get(retry.node, "")
+        sent = replace(retry, state=ExecutionState.DISPATCHED, epoch=scheduler.epoch, spool=spool)
+        results.replace_execution(scheduler, step, sent)
+        if not reassign_retry(scheduler, step, job, sent):
+            dispatch_execution(scheduler, step, job, sent)
+
+
+def resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Send the dispatches that their nodes don't have, unless it is too late."""
+    resend = scheduler.inbox.resend
+    # A node's refusal may still wait in the inbox. It will reassign the execution, so sending the dispatch again would
+    # start it on two nodes.
+    reported = {report.key for report in scheduler.inbox.ended} if resend else ()
+    while resend and step.has_room(4, scheduler.runs.of_execution(next(iter(resend)))):
+        key = next(iter(resend))
+        del resend[key]
+        execution = scheduler.runs.execution(key)
+        if execution is None or execution.state is not ExecutionState.DISPATCHED or key in reported:
+            continue
+        if execution.attempt > 1 and execution.is_unsent:  # It came due while its node was absent.
+            scheduler.due_retries.add(_line_of(scheduler, execution), key)
+        else:
+            _resend(scheduler, step, execution, now)
+
+
+def _resend(scheduler: SchedulerState, step: Step, execution: Execution, now: TimeNs) -> None:
+    spool = scheduler.spools.get(execution.node)
+    if spool is None or execution.spool not in ("", spool):
+        return  # The node has disconnected. It will list its executions when it reconnects.
+    job = scheduler.job_of(execution) or tried_definition(scheduler.state(execution.job))
+    if job is None:
+        _withdraw_for_deleted_job(scheduler, step, execution, now)
+        return
+    if _end_if_undispatchable(scheduler, step, job, execution, now):
+        return
+    if results.withdraw_if_refused(scheduler, step, job, execution, now):
+        return
+    fault = scheduler.start_failures.without_runner.get(execution.node)
+    if fault and reassign(scheduler, step, execution, fault):
+        return
+    if not execution.spool:
+        execution = replace(execution, spool=spool)
+        results.replace_execution(scheduler, step, execution)
+    dispatch_execution(scheduler, step, job, execution)
+
+
+def _withdraw_for_deleted_job(scheduler: SchedulerState, step: Step, execution: Execution, now: TimeNs) -> None:
+    """Skip an execution that its node never got, and whose job is gone.
+
+    A fire that a wrong clock has dispatched early is forgotten instead. Its record would outlive the job's
+    history, and a new job of this name must be able to run the fire when it is due."""
+    run = scheduler.runs[execution.job, execution.group]
+    state = scheduler.state(execution.job)
+    early = early_fires(state)
+    is_sole_execution = execution.trigger is Trigger.SCHEDULE and execution.attempt == len(run.executions) == 1
+    if state.early is not None and is_sole_execution and execution.fire > now and contains_fire(early, execution.fire):
+        others = replace(state.early, fires=pack_fires(fire for fire in early if fire != execution.fire))
+        step.set_state(scheduler.states, execution.job, replace(state, early=others))
+        scheduler.runs.end_run(run)
+        remove_from_store(scheduler, step, run)
+    else:
+        results.end_execution(
+            scheduler, step, Blocker(Reason.DELETED).apply_to(execution, ExecutionState.SKIPPED, finished=now), now
+        )
+
+
+def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
+    """End the execution if it may no longer be dispatched, and return whether it was ended."""
+    has_begun = execution.attempt > 1 or len(scheduler.runs[execution.job, execution.group].executions) > 1
+    if execution.key in scheduler.kills:
+        result = killed_before_start(execution, now)
+    elif not has_begun and is_stopped_by_disabling(scheduler, job, execution):
+        result = Blocker(Reason.DISABLED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
+    elif scheduler.is_from_trial_restore(execution.fire):
+        result = Blocker(Reason.PAUSED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
+    elif is_dispatch_expired(scheduler, job, execution, now):
+        result = Blocker(Reason.OUTSIDE_WINDOW).apply_to(execution, ExecutionState.MISSED, finished=now)
+    else:
+        return False
+    results.end_execution(scheduler, step, result, now)
+    return True
+
+
+def killed_before_start(execution: Execution, now: TimeNs) -> Execution:
+    error = f"ended while it waited for its {'next attempt' if execution.attempt > 1 else 'node'}"
+    return replace(execution, state=ExecutionState.KILLED, finished=now, error=error)
