@@ -53,6 +53,10 @@ class Agent:
         return sum(map(float, found))
 
     @property
+    def address(self) -> str:
+        return f"127.0.0.1:{self.port}"
+
+    @property
     def runner_pid(self) -> int:
         """Return the process of the agent's runner."""
         return runners(self.data / "spool")[0]

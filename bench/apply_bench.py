@@ -70,7 +70,7 @@ def main() -> None:
             process = subprocess.Popen(
                 command,
                 stdout=subprocess.DEVNULL,
-                env={**os.environ, "DKRON_API_URL": f"http://127.0.0.1:{server.port}"},
+                env={**os.environ, "DKRON_API_URL": f"http://{server.address}"},
             )
             _, status, usage = os.wait4(process.pid, 0)
             took = time.monotonic() - begun

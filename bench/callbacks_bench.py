@@ -17,14 +17,13 @@ run costs more once the history has grown. The program makes at least three meas
 from __future__ import annotations
 
 import argparse
-import asyncio
 import os
 import signal
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -37,6 +36,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import Agent, agent, free_port, unpacked, wait_healthy
 from bench.cluster import limit_time
+from bench.posting import create_jobs
 from bench.usage import bare_call_seconds, processes, processor_seconds, proportional_mb
 from tests.support.callbacks import Call, callback_job, receiving
 
@@ -78,20 +78,6 @@ def dkron(program: str) -> Generator[Agent]:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
-
-
-async def create(server: Agent, jobs: Iterable[dict[str, object]]) -> None:
-    pending = iter(jobs)
-
-    async def post(session: aiohttp.ClientSession) -> None:
-        for job in pending:
-            async with session.post(f"http://127.0.0.1:{server.port}/v1/jobs", json=job) as response:
-                answer = await response.text()
-                if response.status >= 400:
-                    raise RuntimeError(f"the job {job['name']} was refused: {response.status} {answer}")
-
-    async with aiohttp.ClientSession() as session:
-        await asyncio.gather(*(post(session) for _ in range(16)))
 
 
 def percentile(values: Sequence[float], share: float) -> float:
@@ -159,7 +145,7 @@ class Measurement:
             for kind, rank in (PROBES if load.probes else {}).items()
             for second in range(PROBE_PERIOD)
         ]
-        asyncio.run(create(self._server, [*probes, *map(job, range(load.jobs))]))
+        create_jobs(self._server.address, [*probes, *map(job, range(load.jobs))])
         if not load.burst:  # At least one period passes first, in which connections are made and a backlog builds up.
             return (max(int(time.time()), first) // load.every + 2) * load.every
         if time.time() > first - 1:
@@ -172,7 +158,7 @@ class Measurement:
             return CREATION_BARE_CALLS * self._bare_seconds
         sample = [callback_job(f"sample-{number}", "@yearly", self._url) for number in range(SAMPLE_JOBS)]
         begun = time.monotonic()
-        asyncio.run(create(self._server, sample))
+        create_jobs(self._server.address, sample)
         return CREATION_MARGIN * (time.monotonic() - begun) / SAMPLE_JOBS
 
     def _wait(self, start: int) -> None:

@@ -245,7 +245,7 @@ def measure_standby(data: Path, calls: list[Call]) -> None:
         settle(standby)
         watch(active, "the active server", 10)
         with phase("one-time jobs", calls):
-            created = asyncio.run(create(f"127.0.0.1:{active.port}", one_time_url, rate=100, seconds=20))
+            created = asyncio.run(create(active.address, one_time_url, rate=100, seconds=20))
         with phase("planned switch", calls):
             standby.call("POST", "/v1/standby/promote")
         with phase("copy in the other direction", calls):

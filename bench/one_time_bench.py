@@ -97,7 +97,7 @@ def print_costs(created: int, used: Mapping[str, float]) -> None:
 async def measure(server: Agent, url: str, calls: list[Call], rate: int, seconds: int) -> None:
     named = processes(server.process.pid, server.data)
     before = processor_seconds(named)
-    creating = asyncio.create_task(create(f"127.0.0.1:{server.port}", url, rate, seconds))
+    creating = asyncio.create_task(create(server.address, url, rate, seconds))
     begun, interval, seen = time.time(), max(seconds // 20, 10), 0
     while not creating.done():
         since = time.time()

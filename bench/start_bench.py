@@ -24,7 +24,7 @@ def main() -> None:
     runs = parser.parse_args().runs
     dkron = (sys.executable, "-P", "-m", "dkronpy")
     with agent() as server:
-        environment = {**os.environ, "DKRON_API_URL": f"http://127.0.0.1:{server.port}"}
+        environment = {**os.environ, "DKRON_API_URL": f"http://{server.address}"}
         # Without the modules' compiled form, each start would compile them.
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
         add = [*dkron, "apply", "-"]

@@ -92,7 +92,7 @@ async def measure_all(server: Agent, names: list[str], by: str, url: str) -> Non
         "save a job": save_job,
         "run a job": lambda team: team.call("POST", f"/v1/jobs/{team.name}-new/run"),
     }
-    async with aiohttp.ClientSession(f"http://127.0.0.1:{server.port}") as session:
+    async with aiohttp.ClientSession(f"http://{server.address}") as session:
         teams = [await add_team(Team("admin", session, server.token), name, by) for name in names]
         for what, request in requests.items():
             await measure(server, what, teams, request)

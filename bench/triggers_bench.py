@@ -2,9 +2,9 @@
 
     python bench/triggers_bench.py [--runs 100000] [--now] [--shell] [--servers 3] [--fault leader|agent]
 
-An agent runs all jobs. The runs call a URL, or with `--shell` count in a shell, which makes the agent the limit. An
-urgent job, its dependent job and an ordinary job call the receiver every second. While the runs are waiting, the
-program also measures what a one-time job costs the leader. With `--now`, each request asks for a run at once instead.
+An agent runs all jobs. The runs call a URL, or with `--shell` count in a shell, which makes the agent the limit. The
+jobs of `probes.py` call the receiver every second. While the runs are waiting, the program also measures what a
+one-time job costs the leader. With `--now`, each request asks for a run at once instead.
 
 `--fault` kills the leader, which needs three servers, or restarts the agent, when a third of the runs have ended.
 """
@@ -19,50 +19,28 @@ from collections import Counter
 from pathlib import Path
 from statistics import median
 
-import aiohttp
-
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import cpu_seconds
 from bench.cluster import limit_time, prepared
 from bench.one_time_bench import LEAD_SECONDS, create
+from bench.posting import create_jobs, post_all
+from bench.probes import PROBES, create_probes, describe_gaps, make_job
 from bench.usage import bare_call_seconds, proportional_mb
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from tests.support.agents.cluster import Cluster
-from tests.support.callbacks import Call, callback_job, longest_silence, receiving
+from tests.support.callbacks import Call, receiving
 from tests.support.waiting import until
 
-PROBES = ("urgent", "dependent", "ordinary")
-COUNTING = {"shell": "true", "command": "i=0; while [ $i -lt 2000 ]; do i=$((i + 1)); done"}
 REQUESTS_PER_SECOND = {1: 1500, 3: 600}
 """A rate that the cluster safely reaches, by its number of servers. It decides how far ahead the runs are due."""
 
 
-def add_jobs(cluster: Cluster, url: str, *, in_shell: bool) -> None:
-    urgent = {"notify": {"level": "urgent"}}
-    shell = {"executor": "shell", "executor_config": COUNTING} if in_shell else {}
-    for job in (
-        callback_job("remind", "@manually", url) | shell,
-        callback_job("urgent", "* * * * * *", url) | urgent,
-        callback_job("dependent", "", url) | urgent | {"parent_job": "urgent"},
-        callback_job("ordinary", "* * * * * *", url),
-    ):
-        cluster.any().call("POST", "/v1/jobs", job | {"tags": {"server": "false"}})
-
-
-async def request_runs(address: str, count: int, due: int | None) -> None:
-    customers = iter(range(count))
+def request_runs(address: str, count: int, due: int | None) -> None:
     at = None if due is None else format_rfc3339(due * SECOND)
-
-    async def post(session: aiohttp.ClientSession) -> None:
-        for customer in customers:
-            body = {"at": at, "env": {"CUSTOMER": str(customer)}}
-            async with session.post("/v1/jobs/remind/run", json=body) as response:
-                await response.read()
-
-    async with aiohttp.ClientSession(f"http://{address}", raise_for_status=True) as session:
-        await asyncio.gather(*(post(session) for _ in range(32)))
+    requests = (("/v1/jobs/remind/run", {"at": at, "env": {"CUSTOMER": str(number)}}) for number in range(count))
+    post_all(address, requests, at_once=32)
 
 
 def prepare_burst(cluster: Cluster, url: str, runs: int) -> int:
@@ -70,7 +48,7 @@ def prepare_burst(cluster: Cluster, url: str, runs: int) -> int:
     leader = cluster.wait_for_leader()
     begun = time.time()
     due = int(begun + runs / REQUESTS_PER_SECOND[len(cluster.servers)]) + 20
-    asyncio.run(request_runs(leader.http_addr, runs, due))
+    request_runs(leader.http_addr, runs, due)
     print(f"{runs / (time.time() - begun):,.0f} requests/s; the leader takes {proportional_mb(leader.pid):,.0f} MB")
     before = cpu_seconds(leader.pid)
     created = asyncio.run(create(leader.http_addr, url, 200, 5))
@@ -110,11 +88,14 @@ def main() -> None:
     made = prepared("own", servers=options.servers, agents=1, options=["--profile=lan"])
     with receiving(calls.append) as url, made as (cluster, _):
         cluster.start()
-        add_jobs(cluster, url, in_shell=options.shell)
-        until(lambda: {call.job for call in calls} >= set(PROBES), 30, "the three jobs run")
+        address = cluster.wait_for_leader().http_addr
+        create_jobs(address, [make_job("remind", "@manually", url, in_shell=options.shell)])
+        create_probes(address, url)
+        until(lambda: {call.job for call in calls} >= set(PROBES), 30, "the probes run")
+        begin = time.time()
         if options.now:
             due = time.time()
-            asyncio.run(request_runs(cluster.wait_for_leader().http_addr, options.runs, None))
+            request_runs(address, options.runs, None)
         else:
             due = prepare_burst(cluster, url, options.runs)
             time.sleep(due - time.time())
@@ -124,10 +105,10 @@ def main() -> None:
         until(lambda: count_outcomes(cluster).total() >= options.runs, seconds, "all runs have ended")
         print(f"{options.runs:,} runs took {time.time() - due:.1f} s: {dict(count_outcomes(cluster))}")
         time.sleep(2)
+        end = time.time()
     if keys := [call.header("webhook-id") for call in calls if call.job == "remind"]:
         print(f"{len(set(keys)):,} were called, {len(keys) - len(set(keys))} of them twice")
-    for name in PROBES:
-        print(f"longest gap of the {name} job: {longest_silence([call for call in calls if call.job == name]):.1f} s")
+    print(describe_gaps(calls, begin, end))
     print(f"a bare call: {median(bare_call_seconds()) * 1e6:.0f} µs")
 
 

@@ -64,7 +64,7 @@ def test_a_burst_of_delayed_runs_survives_the_leader(tmp_path: Path) -> None:
     assert "10,000 were called, 0 of them twice" in output
 
 
-@pytest.mark.parametrize("storm", ["retries", "dependents", "backfills"])
+@pytest.mark.parametrize("storm", ["retries", "wave", "dependents", "backfills"])
 def test_a_storm_of_runs(tmp_path: Path, storm: str) -> None:
     with measuring(tmp_path, f"bench/storms_bench.py {storm} --jobs 600 --seconds 10") as program:
         output = program.communicate()[0]
