@@ -6,7 +6,7 @@ An agent runs all jobs. They call a URL, or with `--shell` count in a shell, whi
 
     retries     Each job is due every 10 s, always fails, and retries five times.
     wave        Each job fails once. The retries come due while the `--stop` server or agent is down.
-    dependents  Some jobs are due every 2 s. The others depend on them, `--each` on one parent.
+    dependents  Some jobs are due every 2 s. The others depend on them, `--each` on one parent, which may be `--urgent`.
     backfills   Each job gets a backfill of 100 fires, 5 at a time.
 
 Four more jobs, which `probes.py` describes, should call the receiver every second.
@@ -26,7 +26,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.cluster import limit_time, prepared
 from bench.posting import Document, create_jobs, post_all
-from bench.probes import create_probes, describe_gaps, make_job
+from bench.probes import URGENT, create_probes, describe_gaps, make_job
 from bench.usage import bare_call_seconds, proportional_mb
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
@@ -46,7 +46,7 @@ def make_storm(options: argparse.Namespace, url: str, begin: int) -> tuple[list[
     fields: dict[str, Document] = {
         "retries": starting | {"schedule": "0/10 * * * * *", "retries": 5},
         "wave": {"schedule": f"@at {start}", "retries": 1, "retry": {"initial": f"{WAVE_DELAY_SECONDS}s"}},
-        "dependents": starting,
+        "dependents": starting | (URGENT if options.urgent else {}),
         "backfills": {"disabled": True},
     }
     make = partial(make_job, url=url, in_shell=options.shell, fails=options.storm in ("retries", "wave"))
@@ -75,6 +75,7 @@ def main() -> None:
     parser.add_argument("storm", choices=["retries", "wave", "dependents", "backfills"])
     parser.add_argument("--jobs", type=int, default=10_000)
     parser.add_argument("--each", type=int, default=MAX_DEPENDENTS)
+    parser.add_argument("--urgent", action="store_true")
     parser.add_argument("--shell", action="store_true")
     parser.add_argument("--servers", type=int, default=1)
     parser.add_argument("--seconds", type=int, default=60)

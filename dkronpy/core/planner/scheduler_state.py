@@ -32,7 +32,7 @@ from dkronpy.core.planner.state.load import POLL_INTERVAL_NS, Load
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, LineKind, TriggerTable
+from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, TriggerTable
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.planner.timing.definitions import JobDefinitions
 from dkronpy.core.planner.timing.exclusions import Exclusions
@@ -295,7 +295,7 @@ class SchedulerState(JobDefinitions):
         if name not in self.dependents:
             return False
         is_leader_behind = self.triggers.has_many_chained and bool(self.ended_runs[False])
-        return is_leader_behind or (name, LineKind.DEPENDENTS) in self.triggers.burst.lines
+        return is_leader_behind or self.triggers.burst.has_dependents_of(name)
 
     def is_congested(self, line: RetryLine) -> bool:
         """Return whether a retry from this line would add to a backlog. Retries for an absent node never do, and they

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import Catchup, Job, RetryPolicy
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Job, RetryPolicy
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner import scheduler_state, triggers
 from dkronpy.core.planner.due import fires
@@ -87,6 +87,44 @@ def test_parents_wait_for_their_dependents_and_other_jobs_overtake_them(limit: s
             assert runs[name] == runs[job.parent_job] > 1
         else:
             check_counts(world, name, world.store.edits[name])
+
+
+@pytest.mark.parametrize("limit", ["node", "history", "leader"])
+@pytest.mark.parametrize(
+    "fields", [{"notify": URGENT}, {"priority": 1}, {"catchup": Catchup(policy=CatchupPolicy.NONE)}]
+)
+def test_a_parent_that_may_not_be_late_waits_only_when_the_triggers_are_at_their_limit(
+    monkeypatch: pytest.MonkeyPatch, limit: str, fields: dict
+) -> None:
+    monkeypatch.setattr(trigger_table, "MAX_CHAINED_TRIGGERS", 400)
+    world = limited_by(limit)
+    add_family(world, replace(PARENT, **fields), 100)
+    add_family(world, replace(PARENT, name="x-small", **fields), 1)
+    most_triggers = 0
+    for second in range(60):
+        world.advance(SECOND)
+        most_triggers = max(most_triggers, len(world.store.triggers))
+        if second == 4:
+            assert len(world.delays("parent")) >= 4
+    assert 400 <= most_triggers < 800
+    assert len(world.delays("x-small")) >= 58
+    assert max(world.delays("x-small")) <= SECOND
+    world.finish()
+    runs = successes(world)
+    assert runs["step-parent-000"] == runs["parent"] > 15
+    check_counts(world, "parent", world.store.edits["parent"])
+
+
+def test_many_urgent_parents_with_few_dependents_each_stay_within_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(trigger_table, "MAX_CHAINED_TRIGGERS", 50)
+    world = limited_by("node")
+    for number in range(10):
+        add_family(world, replace(PARENT, name=f"parent-{number}", notify=URGENT), 6)
+    most_triggers = 0
+    for _ in range(60):
+        world.advance(SECOND)
+        most_triggers = max(most_triggers, len(world.store.triggers))
+    assert 50 <= most_triggers < 350  # Without the limit, there would be 1,700.
 
 
 def test_a_small_chain_takes_turns_with_a_large_one() -> None:

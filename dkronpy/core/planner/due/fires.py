@@ -11,7 +11,7 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache, partial
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 from msgspec.structs import replace
@@ -97,6 +97,8 @@ class _Turns:
     """Whether all due fires are in their lanes."""
     overdue: dict[object, list[TimeNs]] = field(default_factory=dict[object, list[TimeNs]])
     """The results of `_due_after`, which are the same for many jobs of a crowd."""
+    untriggered: int | None = None
+    """The result of `_count_untriggered`, which stays the same during the step."""
 
     def take(self) -> Bottleneck | None:
         """Decide fires while the step has room. If all that are left have to wait, return what for."""
@@ -164,16 +166,25 @@ class _Turns:
     def _waits_for_dependents(self, job: Job, can_wait: bool) -> bool:
         """Return whether chains that have begun should go on before this job begins another."""
         scheduler = self.scheduler
-        if job.name not in scheduler.dependents or not may_be_late(job):
+        triggers = scheduler.triggers
+        if job.name not in scheduler.dependents:
+            return False
+        if may_be_late(job) and not scheduler.is_important(job):
+            is_ahead = scheduler.is_ahead_of_dependents(job.name) or (can_wait and triggers.has_many_chained)
+        elif triggers.burst.has_dependents_of(job.name):
+            is_ahead = triggers.is_flooded_by(job.name, self._count_untriggered())
+        else:
             return False
         runs = (scheduler.runs[job.name, group] for group in scheduler.runs.in_flight.get(job.name, ()))
         just_started = sum(self.now - run.decided_at < PARENT_CATCHUP_INTERVAL_NS for run in runs)
-        is_ahead = (
-            scheduler.is_ahead_of_dependents(job.name)
-            or (can_wait and scheduler.triggers.has_many_chained)
-            or just_started * len(scheduler.dependents[job.name]) >= MIN_BURST_TRIGGERS
-        )
-        return is_ahead and not scheduler.is_important(job)
+        return is_ahead or just_started * len(scheduler.dependents[job.name]) >= MIN_BURST_TRIGGERS
+
+    def _count_untriggered(self) -> int:
+        """Return how many dependent jobs of ended runs have yet to be triggered."""
+        if self.untriggered is None:
+            runs = chain.from_iterable(self.scheduler.ended_runs.values())
+            self.untriggered = sum(len(self.scheduler.runs[run].dependents) for run in runs)
+        return self.untriggered
 
     def _has_expired(self, waiting: WaitingFire) -> bool:
         """Return whether the fire has become too late while it waited for other runs to end. It needs no run then, and

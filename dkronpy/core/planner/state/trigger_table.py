@@ -17,6 +17,8 @@ from dkronpy.core.values.units import DurationNs, TimeNs, TimeRange
 
 MIN_BURST_TRIGGERS: Final = 200
 """When this many triggers are ready at once, or a job has this many unfinished runs, further ones join the burst."""
+MAX_CHAINED_TRIGGERS: Final = 100_000
+"""When this many chained triggers wait, even urgent parents slow down, or the leader would run out of memory."""
 _MAX_REFUSED_LINES: Final = 128
 """A step stops looking after this many lines that must wait. The next step continues with the others."""
 _MAX_BURST_PERIODS: Final = 20
@@ -67,6 +69,9 @@ class Burst:
         line.triggers.append(trigger)
         self.size += 1
         self.important_size += line.is_important
+
+    def has_dependents_of(self, parent: str) -> bool:
+        return (parent, LineKind.DEPENDENTS) in self.lines
 
     def serve(self, take_oldest: Callable[[Line], bool], has_room: Callable[[], bool]) -> None:
         """Offer each line's oldest trigger to `take_oldest` in turn, until there is no room or all are refused."""
@@ -142,6 +147,14 @@ class TriggerTable:
     def has_many_chained(self) -> bool:
         """Whether so many chained triggers are waiting that further ones belong in the burst."""
         return self._chained_count >= MIN_BURST_TRIGGERS
+
+    def is_flooded_by(self, parent: str, upcoming: int) -> bool:
+        """Return whether the chained triggers reach their limit together with the `upcoming` ones, and the job's runs
+        have made a substantial share of them."""
+        line = self.burst.lines.get((parent, LineKind.DEPENDENTS))
+        if line is None or self._chained_count + upcoming < MAX_CHAINED_TRIGGERS:
+            return False
+        return len(line.triggers) >= self._chained_count / len(self.burst.lines) / 2
 
     # ---- Delayed triggers that wait for their time.
 
