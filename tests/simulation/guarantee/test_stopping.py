@@ -212,6 +212,7 @@ def test_kills_and_disabling_at_random_moments(seed: int) -> None:
         if (draw := rng.random()) < 0.05:
             world.put(replace(job, disabled=not job.disabled))
         elif draw < 0.1:
+            world.now += 1  # The leader may just have used the current nanosecond for a dependent run.
             world.trigger(job.name)
         elif draw < 0.25 and keys:
             world.kill(key := rng.choice(keys), by="anna")
