@@ -149,6 +149,8 @@ class StoreRollback:
         until = max(state.adopted, 0 if state.adopting is None else state.adopting.decided)
         covered = self._cursor.decided_until(last_name)
         if state.adopted and not state.has_adopted_deletion:
+            # An adoption decides all earlier fires, but a later sweep may begin before it.
+            state = replace(state, decided=max(state.decided, state.adopted))
             return max(until, covered), find_undecided_ranges(last_name, self._cursor, state, ())
         if (new_job := self._jobs.get(last_name)) is not None:
             return max(until, new_job.created - 1), []
