@@ -336,6 +336,10 @@ class SchedulerState(JobDefinitions):
         job = self.known_job(execution.job)
         if job is not None and execution.job not in self.jobs and execution.group < job.created:
             return None
+        if job is not None and self.has_unadopted_edit(execution.job):  # The adopted job may be a deleted namesake.
+            for edit in reversed(self.backlogs[execution.job].edits):
+                if edit.job is not None and edit.job.created > job.created and edit.since <= execution.group:
+                    return edit.job
         return job
 
     def known_job(self, name: str) -> Job | None:

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.cluster.leader.state_sync import apply_change
-from dkronpy.core.model.job import Concurrency, Edit, Job, RetryPolicy, RetryTarget
+from dkronpy.core.model.job import Catchup, Concurrency, Edit, Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
 from dkronpy.core.planner.step import Step
@@ -134,6 +134,37 @@ def test_the_waiting_retry_of_a_deleted_job_holds_up_nothing(is_recreated: bool,
     world.advance(SECOND)
     assert key[:2] not in world.store.runs
     assert (name, group, 1, "n1") in world.starts(name)
+
+
+def test_a_new_job_that_is_catching_up_never_runs_the_command_of_its_deleted_namesake() -> None:
+    world = World(1, faults=False)
+    world.max_parts = 20
+    commands: dict[int, str] = {}
+    old = Job("job", 0, schedule="* * * * * *", catchup=Catchup(HOUR), executor_config={"command": "old"})
+    world.take_lead()
+    world.put(old)
+    world.advance(SECOND // 2)
+    world.crash()
+    world.delete("job")
+    created = world.put(replace(old, executor_config={"command": "new"})).created
+    world.advance(300 * SECOND)
+    world.put(replace(world.store.jobs["job"], priority=1))
+    world.take_lead()
+    world._carry_out = lambda _: world.crash()  # The leader dies before it sends its first dispatches.
+    world.step()
+    assert world.store.runs
+    assert world.store.states["job"].adopted < created
+
+    def carry_out(step: Step) -> None:
+        commands.update({order.dispatch.key[1]: order.dispatch.config["command"] for order in step.dispatches})
+        World._carry_out(world, step)
+
+    world._carry_out = carry_out
+    world.max_parts = 60
+    world.take_lead()
+    world.advance(60 * SECOND)
+    assert len(commands) == 360
+    assert set(commands.values()) == {"new"}
 
 
 def test_a_job_that_is_recreated_during_a_pause_does_not_wait_for_the_old_queue() -> None:
