@@ -5,8 +5,8 @@ set -eu
 after=node
 
 bring() {
-    version=4.14.1
-    hash=e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745
+    version=4.14.2
+    hash=e371a5d1ea99627ab4c1a55c4bcea983e309887f5e86d91472c28a56c84f4d5c
     cd "$root"
     npm pack --loglevel=error "axe-core@$version"
     echo "$hash  axe-core-$version.tgz" | sha256sum --check --quiet
