@@ -18,7 +18,7 @@ x-image: &image
     context: .
     dockerfile: deploy/docker/Dockerfile
     args:
-      PYTHON_IMAGE: ${PYTHON_IMAGE:-docker.io/library/python:3.13-slim-bookworm}
+      PYTHON_IMAGE: ${PYTHON_IMAGE:-docker.io/library/python:3.14-slim-bookworm}
   restart: unless-stopped
   stop_grace_period: 30s
   cap_drop: [ALL]

@@ -2,7 +2,8 @@
 # For ./dkron, ./test and .ci/run, which source it with root set: virtual environments from the lock files.
 
 venv="$root/.venv"
-pythons="/usr/bin/python3.11 python3.14 python3.13 python3.12 python3.11 python3" # best first
+python_version=$(cat "$root/.python-version")
+pythons="python$python_version /usr/bin/python$python_version python3" # best first
 
 die() {
     printf '%s: %s\n' "${0##*/}" "$1" >&2
@@ -13,9 +14,9 @@ die() {
 find_python() {
     for name in $pythons; do
         python=$(command -v "$name") || continue
-        "$python" -c 'import sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && return
+        "$python" -c "import sys, venv; sys.exit(not sys.version.startswith('$python_version.'))" 2>/dev/null && return
     done
-    die "needs Python 3.11 or newer with its venv module; none of these will do: $pythons (try: apt-get install python3)"
+    die "needs Python $python_version with its venv module; none of these will do: $pythons (try: uv python install $python_version)"
 }
 
 # Installs pip and the build tools into DIR. Debian has no ensurepip without python3-venv, so any interpreter's pip may
@@ -46,7 +47,7 @@ make_venv() { # DIR
 venv_key() { # LOCK_FILE...
     printf '%s\n' "$root"
     readlink -f "$venv/bin/python"
-    (cd "$root" && cksum requirements-build.txt "$@")
+    (cd "$root" && cksum .python-version requirements-build.txt "$@")
 }
 
 # True if every line of the key is in the stamp; it is written last, so half an environment has none.

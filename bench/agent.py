@@ -98,7 +98,7 @@ def wait_healthy(agent: Agent, seconds: float = 60) -> float:
             # Dkron's /health doesn't say who leads, and our /v1/isleader may need a token.
             if agent.call("GET", "/health").get("leader") or agent.call("GET", "/v1/isleader"):
                 return time.monotonic() - begun
-        except (OSError, RuntimeError):
+        except OSError, RuntimeError:
             pass
         time.sleep(0.02)
     raise RuntimeError("the agent is not healthy")

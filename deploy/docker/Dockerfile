@@ -1,7 +1,7 @@
 # The dkron image. Build it from the root of the project:
 #   docker build -f deploy/docker/Dockerfile -t dkronpy:local .
-# PYTHON_IMAGE can be any Debian-like image that has Python 3.11 or newer with its venv module.
-ARG PYTHON_IMAGE=docker.io/library/python:3.13-slim-bookworm
+# PYTHON_IMAGE can be any Debian-like image that has Python 3.14 with its venv module.
+ARG PYTHON_IMAGE=docker.io/library/python:3.14-slim-bookworm
 
 FROM ${PYTHON_IMAGE} AS build
 WORKDIR /src

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from dkronpy.core.model.nodes.messages import ExecutionStatus
 from dkronpy.core.model.runs.execution import execution_id
@@ -14,7 +14,6 @@ from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs, format_approx
 log = logging.getLogger(__name__)
 
 MAX_LINES_PER_LIST: Final = 50
-_Item = TypeVar("_Item")
 
 
 def log_node(running: Sequence[ExecutionStatus], now: TimeNs) -> None:
@@ -28,7 +27,7 @@ def log_node(running: Sequence[ExecutionStatus], now: TimeNs) -> None:
     log_items(sorted(running, key=lambda run: (run.started or now, run.key)), describe)
 
 
-def log_items(items: Sequence[_Item], describe: Callable[[_Item], tuple[str, str, str]]) -> None:
+def log_items[Item](items: Sequence[Item], describe: Callable[[Item], tuple[str, str, str]]) -> None:
     """Log a line for each of the first items. `describe` returns an item's (job, execution id, text)."""
     for job, execution, text in map(describe, items[:MAX_LINES_PER_LIST]):
         log.info("%s", text, extra={"job": job} | ({"execution": execution} if execution else {}))

@@ -807,7 +807,7 @@ class AsyncClient:
         for pause in _RETRY_DELAYS_SECONDS:
             try:
                 return await self._request("POST", path, body=body, headers=headers)
-            except (Unreachable, Unavailable):
+            except Unreachable, Unavailable:
                 if not await self._is_retry_safe():
                     raise
             await self._http.sleep(pause)

@@ -806,7 +806,7 @@ class Client:
         for pause in _RETRY_DELAYS_SECONDS:
             try:
                 return self._request("POST", path, body=body, headers=headers)
-            except (Unreachable, Unavailable):
+            except Unreachable, Unavailable:
                 if not self._is_retry_safe():
                     raise
             self._http.sleep(pause)

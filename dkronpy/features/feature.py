@@ -6,7 +6,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from dkronpy.api.base.context import ApiContext, ApiHooks
 from dkronpy.api.base.routing import Resource
@@ -79,9 +79,6 @@ class Feature:
         """Release what the feature holds, after its tasks have ended."""
 
 
-FeatureT = TypeVar("FeatureT", bound=Feature)
-
-
 @dataclass(frozen=True, kw_only=True)
 class FeatureHost:
     """The parts and the current state of the server that its features may use."""
@@ -136,7 +133,7 @@ class FeatureHost:
             self.features.append(feature(self))
         return self.features
 
-    def get_feature(self, feature_class: type[FeatureT]) -> FeatureT:
+    def get_feature[FeatureT: Feature](self, feature_class: type[FeatureT]) -> FeatureT:
         """Return a feature that was built earlier."""
         for feature in self.features:
             if isinstance(feature, feature_class):

@@ -207,8 +207,8 @@ def _delete(directory: Path) -> None:
     try:
         # The directory's owner can empty it, but only the runner can remove it. rmtree always fails on `.` itself.
         with _open_as_owner(directory) as directory_fd:
-            shutil.rmtree(".", onerror=lambda _function, _path, error: problems.append(error[1]), dir_fd=directory_fd)
+            shutil.rmtree(".", onexc=lambda _function, _path, error: problems.append(error), dir_fd=directory_fd)
         directory.rmdir()
-    except (OSError, RecursionError) as error:  # the job may have nested hundreds of directories
+    except OSError as error:
         problems.append(error)
         log.warning("can't delete an old execution's directory: %s", directory, extra={"error": str(problems[0])})

@@ -31,6 +31,7 @@ from dkronpy.core.model.runs.execution import ExecutionState, Usage
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.system.process import MainProcess
+from dkronpy.util.tasks import shielded
 
 log = logging.getLogger(__name__)
 
@@ -222,7 +223,7 @@ class Journal:
                 self._syncing = asyncio.ensure_future(self._sync())
                 # If no caller waits any more, the next `append` raises the error.
                 self._syncing.add_done_callback(lambda done: done.cancelled() or done.exception())
-            await asyncio.shield(self._syncing)
+            await shielded(self._syncing)
 
     async def _sync(self) -> None:
         appended = self._append_count

@@ -65,8 +65,8 @@ class Runner:
         listener = socket.socket(socket.AF_UNIX)
         with self._slot.socket_address() as address:
             listener.bind(address)
-        # From Python 3.13 on, `create_unix_server` unlinks its address on close. That address goes through
-        # /proc/self/fd, and would name another file by then.
+        # `create_unix_server` would unlink its address on close. That address goes through /proc/self/fd, and would
+        # name another file by then.
         accept = partial(MessageSocket, FromAgent, self._on_message, self._on_closed)
         self._listener = await self._loop.create_server(accept, sock=listener)
         for signum in (signal.SIGTERM, signal.SIGINT):

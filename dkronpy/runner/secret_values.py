@@ -269,7 +269,7 @@ def restore_mask(ciphertext: bytes, key: str | None) -> SecretMask | None:
         return None
     try:
         return _ResumedMask((*msgspec.json.decode(_xor_keystream(ciphertext, key), type=list[str]), key))
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return None
 
 

@@ -80,7 +80,7 @@ def _load_openssl() -> ctypes.PyDLL | None:
             function.restype = result
             function.argtypes = arguments
         _OpenSslAesGcm(openssl, bytes(32)).encrypt(bytes(_NONCE_BYTES), b"", None)  # The host may disable the cipher.
-    except (OSError, AttributeError, OpenSslError):
+    except OSError, AttributeError, OpenSslError:
         return None
     return openssl
 
@@ -130,7 +130,7 @@ class _OpenSslAesGcm:
             if openssl.EVP_CipherFinal_ex(context, output, written) != 1:
                 raise InvalidTagError
             return output.raw
-        except (InvalidTagError, OpenSslError):
+        except InvalidTagError, OpenSslError:
             openssl.ERR_clear_error()  # Otherwise `ssl` would blame this thread's next TLS operation.
             raise
         finally:

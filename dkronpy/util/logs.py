@@ -81,7 +81,7 @@ class JsonFormatter(_BaseFormatter):
         }
         try:
             return json.dumps(content, default=_safe_str, allow_nan=False)
-        except (TypeError, ValueError, RecursionError):  # NaN, a cycle, or keys that are not text
+        except TypeError, ValueError, RecursionError:  # NaN, a cycle, or keys that are not text
             return json.dumps({key: _safe_str(value) for key, value in content.items()})
 
 

@@ -5,11 +5,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 _Work = Coroutine[Any, Any, object]
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 
 
 async def wait_for_event(event: asyncio.Event, timeout_seconds: float | None) -> bool:
@@ -21,6 +19,14 @@ async def wait_for_event(event: asyncio.Event, timeout_seconds: float | None) ->
         return False
 
 
+async def shielded[Result](future: asyncio.Future[Result]) -> Result:
+    """Return the future's result. If the caller is cancelled, the future goes on. `asyncio.shield` would then log the
+    future's exception as an error, even if its owner or another caller handles it."""
+    if not future.done():
+        await asyncio.wait([future])
+    return future.result()
+
+
 async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
     """Cancel the tasks that exist, and wait until they have ended. Their results and exceptions are dropped."""
     for task in filter(None, tasks):
@@ -28,13 +34,13 @@ async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
     await asyncio.gather(*filter(None, tasks), return_exceptions=True)
 
 
-async def run_for_each(
-    items: Iterable[_Item], work: Callable[[_Item], Awaitable[_Result]], limit: int
-) -> list[_Result]:
+async def run_for_each[Item, Result](
+    items: Iterable[Item], work: Callable[[Item], Awaitable[Result]], limit: int
+) -> list[Result]:
     """Work on up to `limit` items at a time, and return the results in the order of the items. After an error, take no
     more items, let the work that has begun finish, and raise the first error."""
     remaining = enumerate(items)
-    results: dict[int, _Result] = {}
+    results: dict[int, Result] = {}
     errors: list[Exception] = []
 
     async def worker() -> None:

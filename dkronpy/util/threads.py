@@ -9,12 +9,10 @@ from collections import deque
 from collections.abc import Callable, Hashable
 from concurrent.futures import Future, wait
 from functools import partial
-from typing import Any, Final, Generic, ParamSpec, TypeVar
+from typing import Any, Final
 
 log = logging.getLogger(__name__)
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _IDLE_TIMEOUT_SECONDS: Final = 5.0
 _SLOW_CALL_WARNING_SECONDS: Final = 30.0
@@ -39,7 +37,7 @@ class DaemonThreadPool:
         """How many calls have not begun."""
         return len(self._waiting)
 
-    async def run(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def run[**P, T](self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Run the work in a thread and return its result. Cancelling only stops work that has not begun."""
         import asyncio  # Imported late, so that commands which only use `submit` start faster.
 
@@ -50,7 +48,7 @@ class DaemonThreadPool:
         finally:
             warning.cancel()
 
-    async def run_shared(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def run_shared[**P, T](self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Run a look-up like `run`, but let concurrent calls with equal arguments share one result. So a look-up that
         hangs takes one thread, however often it is repeated. The arguments must be hashable."""
         import asyncio
@@ -64,7 +62,7 @@ class DaemonThreadPool:
                 self._enqueue(future, partial(work, *args, **kwargs))
         return await asyncio.wrap_future(future)
 
-    def submit(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Queue the work. The future fails with OSError if the system can't create a thread."""
         future = Future[T]()
         self._enqueue(future, partial(work, *args, **kwargs))
@@ -119,7 +117,7 @@ class _SharedFuture(Future[Any]):
         return False
 
 
-class StallSafeReader(Generic[T]):
+class StallSafeReader[T]:
     """Calls a function that may hang on a file, for callers that can't await it. The constructor makes the first call
     directly. The function must not raise."""
 

@@ -5,16 +5,14 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 from dkronpy.util.work import IncrementalWork
 
 SLICE_SECONDS: Final = 0.003
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 
 
-async def cooperatively(items: Iterable[_Item]) -> AsyncIterator[_Item]:
+async def cooperatively[Item](items: Iterable[Item]) -> AsyncIterator[Item]:
     """Yield the items, and let other tasks run whenever the caller has worked on them for some milliseconds."""
     until = time.monotonic() + SLICE_SECONDS
     for item in items:
@@ -30,7 +28,7 @@ class TimeSlicer:
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
 
-    async def run(self, work: IncrementalWork[_Result]) -> _Result:
+    async def run[Result](self, work: IncrementalWork[Result]) -> Result:
         """Run a generator, which yields wherever it may be interrupted, and return its result."""
         while True:
             async with self._lock:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Generator
-from typing import TypeAlias, TypeVar
 
-_Result = TypeVar("_Result")
-IncrementalWork: TypeAlias = Generator[None, None, _Result]
+type IncrementalWork[Result] = Generator[None, None, Result]
 """A long computation. It yields after each small part, so that its caller can let other tasks run."""

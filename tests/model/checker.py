@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 STUCK = "only another fault can lead to a good end from here"
 
@@ -19,10 +19,7 @@ class State(Protocol):
     def __hash__(self) -> int: ...
 
 
-S = TypeVar("S", bound=State)
-
-
-class Next(NamedTuple, Generic[S]):
+class Next[S: State](NamedTuple):
     """An event and the state after it."""
 
     what: str
@@ -31,7 +28,7 @@ class Next(NamedTuple, Generic[S]):
 
 
 @dataclass(frozen=True)
-class Model(Generic[S]):
+class Model[S: State]:
     """A model to search. One rule can be left out to see which promise it keeps."""
 
     without: StrEnum | None = field(default=None, repr=False)
@@ -62,7 +59,7 @@ class Outcome(NamedTuple):
         return f"{self.broken or 'all promises hold'} ({self.states:,} states, {len(self.trace)} steps){steps}"
 
 
-def search(model: Model[S]) -> Outcome:
+def search[S: State](model: Model[S]) -> Outcome:
     """Visit every reachable state until a promise is broken. Then check that a good state can be reached from each of
     them without another fault."""
     first = model.initial()

@@ -4,9 +4,7 @@ them."""
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Any, NamedTuple, TypeVar
-
-T = TypeVar("T")
+from typing import Any, NamedTuple
 
 
 class Rule(StrEnum):
@@ -136,7 +134,7 @@ class World(NamedTuple):
         return self.node(number, inbox=(*self.nodes[number].inbox, message))
 
 
-def put(values: tuple[T, ...], index: int, value: T) -> tuple[T, ...]:
+def put[T](values: tuple[T, ...], index: int, value: T) -> tuple[T, ...]:
     return (*values[:index], value, *values[index + 1 :])
 
 

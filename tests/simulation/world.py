@@ -8,7 +8,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -507,11 +507,7 @@ class World:
             self.scheduler.inbox.ended.append(ended)
 
 
-K = TypeVar("K")
-V = TypeVar("V")
-
-
-def _apply(table: dict[K, V], changes: dict[K, V | None]) -> None:
+def _apply[K, V](table: dict[K, V], changes: dict[K, V | None]) -> None:
     for key, record in changes.items():
         if record is None:
             table.pop(key, None)

@@ -10,7 +10,7 @@ import tempfile
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, ClassVar, Final, Self, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Final, Self
 
 from tests.support.machine import MEMORY
 from tests.support.processes import HOST, free_port
@@ -147,11 +147,10 @@ class StoreServer(Server):
         return [f"--backend={self.backend}", f"--backend-machine={self.address}"]
 
 
-_S = TypeVar("_S", bound=Server)
 _shared: dict[type[Server], Server] = {}
 
 
-def shared(kind: type[_S]) -> _S:
+def shared[S: Server](kind: type[S]) -> S:
     """Return a server shared by all tests that don't disturb it. Its data is in memory if possible."""
     found = _shared.get(kind)
     if not isinstance(found, kind):

@@ -8,11 +8,8 @@ import functools
 import heapq
 import time
 from collections.abc import Callable, Coroutine
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 from unittest.mock import patch
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _BEGINNING = 1_800_000_000 * 10**9
 """What the wall clock shows (ns) when the loop's clock is at zero."""
@@ -28,7 +25,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     def time(self) -> float:
         return self._now
 
-    def run_in_executor(self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:
+    def run_in_executor[T](self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:
         """Do the work on the loop, because time would run away while a thread does it."""
 
         async def work() -> T:
@@ -45,13 +42,13 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         super()._run_once()
 
 
-def run(main: Coroutine[Any, Any, T]) -> T:
+def run[T](main: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine to its end on virtual time."""
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(main)
 
 
-def on_virtual_clocks(test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
+def on_virtual_clocks[**P](test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
     """Run an asynchronous test on virtual time, which the clocks of the module `time` then follow too."""
 
     @functools.wraps(test)

@@ -11,9 +11,7 @@ import inspect
 import time
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 class WaitTimeout(AssertionError):
@@ -23,7 +21,7 @@ class WaitTimeout(AssertionError):
         super().__init__(f"not within {within:g} s: {what}")
 
 
-def until(look: Callable[[], T | None], within: float, what: str) -> T:
+def until[T](look: Callable[[], T | None], within: float, what: str) -> T:
     """Call `look` repeatedly, less often after a while, until it returns something true, and return that. Raises
     WaitTimeout after `within` seconds."""
     begun = time.monotonic()
@@ -35,7 +33,7 @@ def until(look: Callable[[], T | None], within: float, what: str) -> T:
     return found
 
 
-def assert_soon(look: Callable[[], T | None], within: float, what: str) -> T:
+def assert_soon[T](look: Callable[[], T | None], within: float, what: str) -> T:
     """Do what `until` does, but fail like any assertion, without a second try. Use it for a result that has no other
     sign of being complete, where a timeout means a missed run or lost data."""
     try:

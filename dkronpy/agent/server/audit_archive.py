@@ -23,7 +23,7 @@ from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.reports.processors.syslog import connect_to_syslog, local_header, send_lines
 from dkronpy.runner.spool import replace_file
 from dkronpy.util.logs import FirstFailureLogger
-from dkronpy.util.tasks import wait_for_event
+from dkronpy.util.tasks import shielded, wait_for_event
 from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
@@ -75,7 +75,7 @@ class AuditArchive:
         self._load_pending()
         writing = asyncio.create_task(self._keep_writing())
         try:
-            await asyncio.shield(writing)  # a cancelled write might be lost, or be repeated later
+            await shielded(writing)  # a cancelled write might be lost, or be repeated later
         finally:
             self._stopping = True
             self._wakeup.set()

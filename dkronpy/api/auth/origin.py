@@ -24,6 +24,7 @@ from dkronpy.api.base.requests import SAFE_METHODS, is_dashboard, is_ping, is_si
 from dkronpy.api.base.responses import HttpError
 from dkronpy.cluster.config import Settings
 from dkronpy.util.loops import canonical_name, is_ip_address
+from dkronpy.util.tasks import shielded
 from dkronpy.util.tls.outgoing import default_context
 from dkronpy.util.tls.pem import PemFile, check_validity_period
 from dkronpy.util.tls.port import BadCertificateError, CertificateExpiry, CertificateReloader
@@ -116,7 +117,7 @@ class OriginGuard:
     async def _is_machine_name(self, host: str) -> bool:
         if self._machine_lookup is None:  # one task for all requests, because the resolver may take long
             self._machine_lookup = asyncio.create_task(resolve_machine_names())
-        return parse_host_name(host) in await asyncio.shield(self._machine_lookup)
+        return parse_host_name(host) in await shielded(self._machine_lookup)
 
 
 def is_node_host(host: str, settings: Settings) -> bool:

@@ -6,7 +6,7 @@ the caller may not see, with `ApiContext.visibility(request)`."""
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from aiohttp import web
 
@@ -21,7 +21,6 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.job_names import find_new_name, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
-_Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
 RUN_PATH: Final = "/v1/jobs/{job}/runs/{run}"
 CHAIN_PATH: Final = f"{RUN_PATH}/chain"
 FORBIDDEN_HEADERS: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
@@ -55,10 +54,12 @@ def author_of(request: web.Request) -> str:
     return request[CALLER].name
 
 
-def requires(permission: Permission) -> Callable[[_Handler], _Handler]:
+def requires[Handler: Callable[..., Awaitable[web.StreamResponse]]](
+    permission: Permission,
+) -> Callable[[Handler], Handler]:
     """Return a decorator that stores the required permission on an aiohttp handler."""
 
-    def declare(handler: _Handler) -> _Handler:
+    def declare(handler: Handler) -> Handler:
         vars(handler)["permission"] = permission  # Bound methods and `functools.wraps` pass the attribute on.
         return handler
 

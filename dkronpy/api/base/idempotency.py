@@ -54,7 +54,7 @@ def make_idempotent(
             token = CURRENT_KEYED_REQUEST.set(keyed)
             try:
                 return await handler(request)
-            except (HttpError, SpecError, JobError):  # maybe because the same request has just been carried out
+            except HttpError, SpecError, JobError:  # maybe because the same request has just been carried out
                 if (record := await records.find(keyed.id)) is None:
                     raise
             finally:

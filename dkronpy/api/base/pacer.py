@@ -6,11 +6,10 @@ import asyncio
 import time
 import types
 from collections.abc import Awaitable, Generator
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 _SLOW_STEP_SECONDS: Final = 0.01
 _MAX_PAUSE_SECONDS: Final = 0.1
-_Result = TypeVar("_Result")
 
 
 class Pacer:
@@ -24,7 +23,7 @@ class Pacer:
         self._open.set()
 
     @types.coroutine
-    def run(self, work: Awaitable[_Result]) -> Generator[Any, None, _Result]:
+    def run[Result](self, work: Awaitable[Result]) -> Generator[Any, None, Result]:
         """Await the work, but begin no step of it during a pause. An error, such as a cancellation, doesn't wait."""
         steps = work.__await__()
         error: BaseException | None = None

@@ -105,7 +105,7 @@ def decode_as_go(raw: bytes) -> tuple[Any, list[tuple[str, str]]]:
         try:
             end = json.JSONDecoder().raw_decode(text)[1]
             data = _DECODER.decode(text[:end])
-        except (ValueError, msgspec.DecodeError, RecursionError):
+        except ValueError, msgspec.DecodeError, RecursionError:
             raise problem from None
         if not isinstance(data, dict):
             raise

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from http import HTTPStatus
 from io import BytesIO
-from typing import Annotated, Any, Final, Generic, TypeVar
+from typing import Annotated, Any, Final, TypeVar
 
 import msgspec
 from aiohttp.web import Request, Response
@@ -25,27 +25,26 @@ encode: Final = msgspec.json.Encoder().encode
 _JSON_HEADERS: Final = {"Content-Type": "application/json; charset=utf-8"}
 _MAX_SINGLE_WRITE_BYTES: Final = 1 << 22
 """A larger body is sent in pieces, because aiohttp would block the event loop while it copies it."""
-_Item = TypeVar("_Item")
 _Value = TypeVar("_Value")
 FieldErrors = Sequence[tuple[str, str]]
 _Headers = Mapping[str, str] | None
 
 
-class JsonResponse(Response, Generic[_Value]):
-    """A response whose body is the JSON of a `_Value`."""
+class JsonResponse[Value](Response):
+    """A response whose body is the JSON of a `Value`."""
 
 
 CountedList = Annotated[JsonResponse[list[_Value]], TOTAL_COUNT]
 
 
-def respond(request: Request, body: _Value, status: int = 200, headers: _Headers = None) -> JsonResponse[_Value]:
+def respond[Value](request: Request, body: Value, status: int = 200, headers: _Headers = None) -> JsonResponse[Value]:
     """Return a response with `body` as JSON. `body` is a struct or a JSON value."""
     return respond_bytes(request, encode(body), status=status, headers=headers)
 
 
-async def respond_counted(
-    request: Request, items: Sequence[_Item], describe: Callable[[_Item], _Value], *, total: int = 0
-) -> JsonResponse[list[_Value]]:
+async def respond_counted[Item, Value](
+    request: Request, items: Sequence[Item], describe: Callable[[Item], Value], *, total: int = 0
+) -> JsonResponse[list[Value]]:
     """Return a response with the descriptions of the items, and with their number in a header. If they are a slice,
     `total` is the length of the whole list."""
     body = await join_array(encode(describe(item)) for item in items)
@@ -128,7 +127,7 @@ def invalid(field: str, message: str) -> HttpError:
     return to_problem(SpecError([(field, message)]))
 
 
-def parse_field(field: str, parse: Callable[[Any], _Value], value: object) -> _Value:
+def parse_field[Value](field: str, parse: Callable[[Any], Value], value: object) -> Value:
     """Return `parse(value)`. A ValueError becomes HttpError 400 for this field."""
     try:
         return parse(value)

@@ -12,7 +12,7 @@ import re
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import lru_cache, partial
-from typing import Any, ClassVar, NamedTuple, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Any, ClassVar, NamedTuple, cast, get_args, get_origin, get_type_hints
 
 import msgspec
 from aiohttp import web
@@ -32,7 +32,6 @@ from dkronpy.core.model.unknown_fields import find_unknown_fields, reject_synony
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import SpecError, parse_document
 
-_Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[object]])
 _Reader = Callable[[web.Request], Any]
 
 
@@ -57,7 +56,7 @@ class route:  # in lower case, because it is a decorator
     documented: Collection[str] | None = None
     """The query parameters that openapi.yaml lists, if not all."""
 
-    def __call__(self, handler: _Handler) -> _Handler:
+    def __call__[Function: Callable[..., Awaitable[object]]](self, handler: Function) -> Function:
         vars(handler)["routes"] = (self, *getattr(handler, "routes", ()))
         return handler
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from itertools import chain
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 from weakref import WeakKeyDictionary
 
 from aiohttp import web
@@ -213,21 +213,18 @@ class Closable(Protocol):
     def close(self) -> None: ...
 
 
-_Cached = TypeVar("_Cached", bound=Closable)
-
-
-class PerVisibility(Generic[_Cached]):
+class PerVisibility[Cached: Closable]:
     """Creates an object for each visibility, and closes it once it is idle. Callers who see all jobs share one object,
     which is created at once and never closed."""
 
-    def __init__(self, make: Callable[[Visibility | None], _Cached]) -> None:
+    def __init__(self, make: Callable[[Visibility | None], Cached]) -> None:
         """`make` gets None instead of a visibility for the callers who see all jobs."""
         self._make = make
         self._shared = make(None)
-        self._cached: dict[Visibility, tuple[float, _Cached]] = {}
+        self._cached: dict[Visibility, tuple[float, Cached]] = {}
         """Each object with the time of its last use, the least recently used first."""
 
-    def get(self, visibility: Visibility) -> _Cached:
+    def get(self, visibility: Visibility) -> Cached:
         if visibility.unlimited:
             return self._shared
         now = time.monotonic()

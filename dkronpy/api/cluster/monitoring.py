@@ -56,7 +56,7 @@ class HistoryCheck:
         try:
             async with asyncio.timeout(HISTORY_TIMEOUT_SECONDS):
                 await self._history.get("", 0, 0, "")
-        except (HistoryError, TimeoutError):
+        except HistoryError, TimeoutError:
             self.is_available = False
         else:
             self.is_available = True

@@ -85,7 +85,7 @@ def read_client_file(*folders: str | os.PathLike[str]) -> LocalServer:
             return LocalServer(*(str(client[name]) for name in LocalServer._fields))
         except OSError:  # there is no such service, or it is somebody else's
             continue
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             sys.stderr.write(f"dkron: {path} is damaged: dkron service install writes it again\n")
     return LocalServer()
 

@@ -14,11 +14,10 @@ import sys
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from enum import StrEnum
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from dkronpy.cli.base.terminal import Terminal, measure_width, shorten_text, wrap_text
 
-_T = TypeVar("_T")
 _CONTROL_CHARACTER_PATTERN = r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]"
 _COLUMN_GAP = "  "
 _MIN_COLUMN_CHARS = 4
@@ -180,9 +179,9 @@ class Output:
             for line in message.splitlines():
                 self.print_line(sanitize(line))
 
-    def print_each(self, results: Iterable[_T], describe: Callable[[_T], str]) -> list[_T]:
+    def print_each[T](self, results: Iterable[T], describe: Callable[[T], str]) -> list[T]:
         """Print and return the results of several changes, which are made as `results` is iterated."""
-        completed: list[_T] = []
+        completed: list[T] = []
         try:
             completed.extend(results)
         finally:

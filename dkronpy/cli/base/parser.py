@@ -7,13 +7,12 @@ import textwrap
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import cache
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Output, OutputFormat
 from dkronpy.cli.base.terminal import parse_user_time
 
-_T = TypeVar("_T")
 CommandHandler: TypeAlias = "Callable[[CommandContext, argparse.Namespace], int | None]"
 """The function that carries out a command. It returns an exit code, or None for success."""
 
@@ -224,10 +223,10 @@ def add_escalation_options(command: argparse._ActionsContainer) -> None:
     command.add_argument("--escalate-after", metavar="DURATION", help="the delay before escalating (default: 30m)")
 
 
-def argument_type(parse: Callable[[str], _T]) -> Callable[[str], _T]:
+def argument_type[T](parse: Callable[[str], T]) -> Callable[[str], T]:
     """Decorate a parsing function, so that argparse prints the message of its ValueError instead of a generic one."""
 
-    def parse_argument(text: str) -> _T:
+    def parse_argument(text: str) -> T:
         try:
             return parse(text)
         except ValueError as error:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from itertools import accumulate
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from dkronpy.core.values.units import format_approximate_duration, parse_period
 
@@ -95,7 +95,6 @@ def _measure_character(character: str) -> int:
 # ---- A progress line on standard error, shown only on a terminal.
 
 _PROGRESS_INTERVAL_SECONDS: Final = 0.2
-T = TypeVar("T")
 
 
 class ProgressLine:
@@ -118,7 +117,7 @@ class ProgressLine:
             self._last_update_seconds = time.monotonic()
             self._show(f"{self._label} {done}" + (f"/{total}" if total is not None else ""))
 
-    def track(self, items: Iterable[T], total: int | None = None) -> Iterator[T]:
+    def track[T](self, items: Iterable[T], total: int | None = None) -> Iterator[T]:
         """Yield the items, and advance the counter for each. The count continues across calls."""
         for item in items:
             yield item

@@ -8,7 +8,7 @@ from argparse import Namespace
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
 from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
@@ -23,8 +23,7 @@ if TYPE_CHECKING:
     from dkronpy.storage.history.contract import History
     from dkronpy.storage.store.contract import Store
 
-_T = TypeVar("_T")
-_StorageWork: TypeAlias = "Callable[[Store, History], Awaitable[_T]]"
+type _StorageWork[T] = Callable[[Store, History], Awaitable[T]]
 
 _BACKUP_SUMMARY: Final = "back up a cluster's jobs, state and history to a file"
 _RESTORE_SUMMARY: Final = "restore a backup into a store that no server uses"
@@ -110,7 +109,7 @@ def run_backup(context: CommandContext, arguments: Namespace) -> None:
     context.output.print_result(result, message)
 
 
-async def _with_member_storage(context: CommandContext, settings: Settings, work: _StorageWork[_T]) -> _T:
+async def _with_member_storage[T](context: CommandContext, settings: Settings, work: _StorageWork[T]) -> T:
     """Call `work` with the storage of a server that runs an embedded etcd. If etcd is down, use a copy of its files."""
     from tempfile import TemporaryDirectory
 
@@ -233,7 +232,7 @@ def _parse_arguments(command: str, arguments: Sequence[str]) -> tuple[Path, Sett
     return Path(files[0]), settings
 
 
-async def _with_storage(settings: Settings, work: _StorageWork[_T], store: Store | None = None) -> _T:
+async def _with_storage[T](settings: Settings, work: _StorageWork[T], store: Store | None = None) -> T:
     """Open the configured history and store (or else `store`, if given), and call `work` with them."""
     from dkronpy.agent.stores import make_history, make_store, open_database
 
@@ -245,7 +244,7 @@ async def _with_storage(settings: Settings, work: _StorageWork[_T], store: Store
         return await work(store, history)
 
 
-def _run(coroutine: Coroutine[Any, Any, _T]) -> _T:
+def _run[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine. Raises CommandError if it fails."""
     import asyncio
 

@@ -112,7 +112,7 @@ def _await_result(context: CommandContext) -> DrillResult:
             # Behind a load balancer, the next server may not have seen the probe yet.
             if time.monotonic() - last_response > 4 * _POLL_INTERVAL_SECONDS:
                 raise CommandError(f"the drill has no result, because its job was deleted. {_RECOVERY_HINT}") from error
-        except (Unreachable, Unavailable):
+        except Unreachable, Unavailable:
             if time.monotonic() - last_response > _UNREACHABLE_TIMEOUT_SECONDS:
                 raise
 

@@ -123,7 +123,8 @@ def _fetch_join_command(client: Client, *, agent: bool, service: bool | None, tt
 
 def _format_command_line(command: CommandLine, program: Sequence[str]) -> str:
     if command["arguments"][0] == "service" and (wheel := _find_own_wheel()):
-        program = ["pipx", "run", "--spec", wheel, "dkron"]  # The new machine has no dkron yet.
+        # The new machine has no dkron yet, and its default Python may be another version.
+        program = ["pipx", "run", f"--python=python3.{sys.version_info.minor}", "--spec", wheel, "dkron"]
     variables = [f"{name}={shlex.quote(value)}" for name, value in command["environment"].items()]
     return " ".join([*variables, shlex.join([*program, *command["arguments"]])])
 

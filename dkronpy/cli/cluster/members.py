@@ -158,7 +158,7 @@ def _resolve_host_candidates(host: str) -> list[set[str]]:
 
     try:
         resolved = {str(entry[4][0]) for entry in socket.getaddrinfo(host, None)}
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return [{host.lower()}]  # the name may only resolve inside the cluster
     addresses = [HostPort(ip, 0) for ip in resolved]
     is_local = any(address.is_loopback or address.is_unspecified for address in addresses)

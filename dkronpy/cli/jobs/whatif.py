@@ -113,7 +113,7 @@ def _parse_period(arguments: argparse.Namespace, today: date) -> dict[str, str |
     try:
         day = today + timedelta(days_ahead[text]) if text in days_ahead else date.fromisoformat(text)
         start, end = (datetime.combine(day + timedelta(days), time()).astimezone().isoformat() for days in (0, 1))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         fix = "write a date such as 2026-12-24, a weekday, today or tomorrow"
         raise UsageError(f"--on: {arguments.on!r} is not a day: {fix}") from None
     if day < today:

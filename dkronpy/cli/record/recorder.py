@@ -113,7 +113,7 @@ def start_output_relays(tail: OutputTailWriter | None, exit_pipe: int) -> list[O
     for targets in target_groups:
         try:
             outputs.append(OutputRelay(targets, tail, exit_pipe))
-        except (OSError, RuntimeError):
+        except OSError, RuntimeError:
             pass  # too many files, terminals or threads: the command writes there directly
     return outputs
 

@@ -9,7 +9,7 @@ import zlib
 from argparse import ArgumentTypeError, Namespace
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain, islice
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.parser import CommandParser
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from dkronpy.client import Client, Execution, RunResult
 
 
-_T = TypeVar("_T")
 ACTIVE_STATES: Final = ("queued", "dispatched", "running")
 """The states of executions that have not ended."""
 ENDED_STATES: Final = ("success", "failed", "timed_out", "killed", "lost")
@@ -149,7 +148,7 @@ def follow_all(context: CommandContext) -> None:
         pass
 
 
-def poll(fetch: Callable[[], _T], max_seconds: float = _MAX_POLL_SECONDS) -> Iterator[_T]:
+def poll[T](fetch: Callable[[], T], max_seconds: float = _MAX_POLL_SECONDS) -> Iterator[T]:
     """Call `fetch` endlessly at intervals that grow to `max_seconds`, and yield its results, across server restarts."""
     waiting = Waiting()
     while True:

@@ -7,7 +7,7 @@ import os
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.files import warn_of_unread_files
@@ -22,7 +22,6 @@ from dkronpy.client import NotFound, Unavailable, Unreachable
 if TYPE_CHECKING:
     from dkronpy.client import Execution
 
-_T = TypeVar("_T")
 
 # ---- `--follow` of `dkron job run` and `dkron job trigger`: print a new run's output, and say how it ended.
 
@@ -178,7 +177,7 @@ def run_job(context: CommandContext, arguments: Namespace) -> int:
     return ExitCode.OK
 
 
-def request_once(arguments: Namespace, send: Callable[[str], _T]) -> _T:
+def request_once[T](arguments: Namespace, send: Callable[[str], T]) -> T:
     """Request a run by calling `send` with an idempotency key."""
     if arguments.chain and not (arguments.follow or arguments.wait):
         raise UsageError("--chain needs --follow, which prints the steps' output, or --wait")
@@ -212,7 +211,7 @@ def await_run(context: CommandContext, arguments: Namespace, group: int) -> int:
 def _print_next_steps(context: CommandContext, job: str, group: int, *, failed: bool) -> None:
     try:
         dependents = context.client.job(job)["dependent_jobs"]
-    except (NotFound, Unreachable, Unavailable):
+    except NotFound, Unreachable, Unavailable:
         return  # An ephemeral job is gone by now, and mere advice must not change the exit code.
     if failed:
         context.note(f"  Run it again: dkron job rerun {job} {group}")

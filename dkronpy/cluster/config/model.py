@@ -8,9 +8,8 @@ import copy
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import MISSING, Field, dataclass, fields
 from functools import cache
-from typing import Any, NamedTuple, Self, TypeVar, get_origin, get_type_hints
+from typing import Any, NamedTuple, Self, get_origin, get_type_hints
 
-T = TypeVar("T")
 EarlierValues = Mapping[str, Any]
 """The valid values of the fields that are declared before a field."""
 
@@ -47,7 +46,7 @@ class SettingField(NamedTuple):
     """The field's type without parameters, such as `tuple`."""
     annotations: tuple[object, ...]
 
-    def find(self, kind: type[T]) -> list[T]:
+    def find[T](self, kind: type[T]) -> list[T]:
         return [annotation for annotation in self.annotations if isinstance(annotation, kind)]
 
     def default(self, earlier: EarlierValues) -> Any:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TypeVar
 
 import aiohttp
 import msgspec
@@ -13,15 +12,13 @@ from dkronpy.cluster.discovery.providers import DiscoveryError
 from dkronpy.util.net.proxies import proxy_middleware
 from dkronpy.util.tls.outgoing import https_context
 
-T = TypeVar("T")
-
 
 def open_cloud_session(*, direct: bool = False) -> aiohttp.ClientSession:
     connector = aiohttp.TCPConnector(ssl=https_context())
     return aiohttp.ClientSession(connector=connector, middlewares=() if direct else (proxy_middleware,))
 
 
-async def fetch(
+async def fetch[T](
     url: str,
     response_type: type[T],
     *,

@@ -9,7 +9,6 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import TypeVar
 
 from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.leader.resources import LeaderResources
@@ -33,7 +32,6 @@ from dkronpy.util.backoff import Backoff
 from dkronpy.util.tasks import run_for_each
 
 log = logging.getLogger(__name__)
-T = TypeVar("T")
 
 EXECUTIONS_PER_PAGE = 500
 MAX_OLDER_RECORDS = 20
@@ -214,10 +212,10 @@ class ClockCorrection:
 
         return await self._retry(work)
 
-    async def _retry(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def _retry[T](self, work: Callable[[], Awaitable[T]]) -> T:
         next_delay = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS).next_delay
         return await retry(work, (StoreError, HistoryError), "can't correct the early decisions yet", next_delay)
 
 
-def _value(record: Versioned[T] | None) -> T | None:
+def _value[T](record: Versioned[T] | None) -> T | None:
     return None if record is None else record.value

@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from aiohttp import ClientError
 from msgspec.structs import replace
@@ -101,8 +101,6 @@ MAX_NODE_FRAME_BYTES = 32 << 20
 CONNECT_TIMEOUT_SECONDS = 3.0
 """Without this limit, TCP would retry less and less often, and notice late that a node is back."""
 
-Message = TypeVar("Message")
-
 
 class RemoteSession:
     """A session with a node over the network."""
@@ -137,7 +135,7 @@ class LocalSession:
         self._node.detach(self._session)
 
 
-class _Mailbox(Generic[Message]):
+class _Mailbox[Message]:
     """Passes messages to `receive` until the session has `ended`. All that wait share one turn of the event loop."""
 
     def __init__(self, receive: Callable[[Message], None], ended: asyncio.Event) -> None:

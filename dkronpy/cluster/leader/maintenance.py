@@ -9,7 +9,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
@@ -227,7 +227,6 @@ DELETE_RETRY_SECONDS = 2.0
 BATCH_DELAY_SECONDS = 0.1
 """The pause after a batch, in which the next one gathers."""
 JOBS_PER_BATCH = 250
-_Value = TypeVar("_Value")
 _BatchWork = Callable[[Mapping[str, TimeNs]], Awaitable[None]]
 
 
@@ -304,5 +303,5 @@ class DeletionQueue:
             log.warning("can't delete an ephemeral job that has succeeded: %s", error, extra={"job": name})
 
 
-async def _retry(work: Callable[[], Awaitable[_Value]], expected: type[Exception]) -> _Value:
+async def _retry[Value](work: Callable[[], Awaitable[Value]], expected: type[Exception]) -> Value:
     return await retry(work, expected, "can't delete the records of jobs yet", lambda: DELETE_RETRY_SECONDS)

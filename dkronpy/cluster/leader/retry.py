@@ -5,15 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from dkronpy.util.logs import FirstFailureLogger
 
 log = logging.getLogger(__name__)
-T = TypeVar("T")
 
 
-async def retry(
+async def retry[T](
     work: Callable[[], Awaitable[T]],
     errors: type[Exception] | tuple[type[Exception], ...],
     warning: str,

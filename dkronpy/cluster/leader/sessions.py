@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import msgspec
 
@@ -140,9 +140,6 @@ class NodeSession(Protocol):
     def close(self) -> None: ...
 
 
-S = TypeVar("S", bound=NodeSession)
-
-
 class NodeSessions:
     """Holds at most one session per node. `wake` is called when the inbox has something new, and `started` when an
     execution has started. `holds_lease` returns whether nodes may start executions. `secret` decrypts a secret."""
@@ -193,7 +190,7 @@ class NodeSessions:
         self._disconnected_since: dict[str, float] = {}
         """The event loop time at which `seconds_disconnected` first missed each node, until its next inventory."""
 
-    def attach(self, node: str, connect: Callable[[Attach], S]) -> S:
+    def attach[S: NodeSession](self, node: str, connect: Callable[[Attach], S]) -> S:
         """Begin a session with a node. `connect` opens it, and its exceptions pass through."""
         session = connect(Attach(f"{self.epoch}-{node}-{self._now()}", self.epoch, self._leader))
         self._forget(node)

@@ -9,7 +9,7 @@ import time
 import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from fastdigest import TDigest
 
@@ -71,7 +71,6 @@ def _decode_digest(digest: bytes) -> TDigest:
 # This module writes the text itself: prometheus-client takes 12 µs per line, and 10,000 jobs have 300,000 lines. The
 # lines of a job are reused until its statistics change.
 
-_T = TypeVar("_T")
 _ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
 
@@ -269,7 +268,7 @@ def metric_header(name: str, kind: str, help: str) -> str:
     return f"# HELP {name} {help}\n# TYPE {name} {kind}\n"
 
 
-def _with_names(metrics: Mapping[_Family, _T], dsari: bool) -> list[tuple[str, _Family, _T]]:
+def _with_names[T](metrics: Mapping[_Family, T], dsari: bool) -> list[tuple[str, _Family, T]]:
     """Return the metrics with their names in dkronpy or in dsari, without those that dsari lacks."""
     return [(name, family, get) for family, get in metrics.items() if (name := family.dsari if dsari else family.ours)]
 

@@ -75,7 +75,7 @@ def _why_user_forbidden(config: ShellConfig, limits: NodeLimits) -> str:
     user = config.user or str(own_uid)
     try:
         entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
-    except (KeyError, OverflowError):  # a container's own user may have no entry
+    except KeyError, OverflowError:  # a container's own user may have no entry
         entry = None
         uid = own_uid if user == str(own_uid) else None
         name = user

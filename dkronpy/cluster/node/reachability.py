@@ -255,7 +255,7 @@ class Reachability:
         try:
             request = msgspec.json.decode(body, type=_CheckRequest)
             node = nodes[request.node]
-        except (msgspec.DecodeError, ValueError, RecursionError, KeyError):
+        except msgspec.DecodeError, ValueError, RecursionError, KeyError:
             return b""
         report = await self._check_ports(nodes[self._name], node, source, has_session=request.has_session)
         return msgspec.json.encode(report)

@@ -112,7 +112,7 @@ def _try_handshake(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLCo
 def _is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(authority)
-    except (InvalidSignature, TypeError, ValueError):
+    except InvalidSignature, TypeError, ValueError:
         return False
     return True
 

@@ -9,7 +9,7 @@ import os
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing, asynccontextmanager
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import msgspec
 from aiohttp import ClientWebSocketResponse, WSMsgType, web
@@ -121,8 +121,6 @@ KEY_CHECK_INTERVAL_SECONDS = 5.0
 """How often an idle channel checks whether its key was removed, so that the client can reconnect."""
 
 Socket = ClientWebSocketResponse | web.WebSocketResponse
-In = TypeVar("In")
-T = TypeVar("T")
 
 
 class ChannelError(Exception):
@@ -173,7 +171,7 @@ _encode = msgspec.msgpack.Encoder().encode
 _DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
-class RpcChannel(Generic[In]):
+class RpcChannel[In]:
     """An established channel. `peer` is the authenticated name of the other node, and `offset` is the server's clock as
     a client has measured it. `revoked` returns whether the channel's key has been removed from the cluster."""
 
@@ -278,7 +276,7 @@ class RpcChannel(Generic[In]):
                 raise ChannelError(f"{self.peer} sent an invalid message: {error}") from error
 
 
-async def run_channel(
+async def run_channel[In](
     channel: RpcChannel[In], handle: Callable[[In], None], *, batch_delay_seconds: float = 0.0
 ) -> None:
     """Send queued messages and pass received ones to `handle`, until either fails. Raises ChannelError."""
@@ -302,7 +300,7 @@ async def run_channel(
 
 
 @asynccontextmanager
-async def message_stream(channel: RpcChannel[In]) -> AsyncGenerator[AsyncGenerator[In]]:
+async def message_stream[In](channel: RpcChannel[In]) -> AsyncGenerator[AsyncGenerator[In]]:
     """Yield the peer's messages, to be read one at a time, and send queued ones during the block. Reading raises
     ChannelError, also if sending has failed."""
 
@@ -395,7 +393,7 @@ async def _receive_handshake_frame(socket: Socket) -> bytes:
     return frame.data
 
 
-def _decode(data: bytes, kind: type[T]) -> T:
+def _decode[T](data: bytes, kind: type[T]) -> T:
     try:
         return msgspec.msgpack.decode(data, type=kind)
     except _DECODE_ERRORS as error:

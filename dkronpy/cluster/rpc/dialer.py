@@ -84,7 +84,7 @@ class Dialer:
             return await self._dial_without_tls(address, dial)
         try:
             socket = await dial("https", self._tls.connecting)
-        except (WSServerHandshakeError, TimeoutError):
+        except WSServerHandshakeError, TimeoutError:
             raise
         except (ClientError, OSError) as error:
             tls_failure = _describe_tls_error(error)

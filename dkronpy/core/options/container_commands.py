@@ -58,5 +58,5 @@ def _parse_json_list(text: str) -> list[str]:
     """Return the items of a JSON list; none for any other text, such as `[ -f a ] && b`."""
     try:
         return msgspec.json.decode(text, type=list[str])
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return []

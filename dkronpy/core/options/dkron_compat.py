@@ -90,7 +90,7 @@ def _amend_headers(text: str) -> Amendment | None:
     fix = 'write a JSON list such as ["Name: value"]'
     try:
         decoded = msgspec.json.decode(text)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         decoded = None
     if isinstance(decoded, list):
         items = cast("list[object]", decoded)

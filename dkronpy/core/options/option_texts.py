@@ -75,7 +75,7 @@ def _convert_boolean(value: Any) -> Any:
     text = as_text(value)
     try:
         parse_boolean(text)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return as_text(as_bool(text))
     return text
 

@@ -6,7 +6,7 @@ import functools
 import re
 from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 from urllib.parse import urlsplit
 
 import msgspec
@@ -21,7 +21,6 @@ from dkronpy.util.net.urls import server_of
 FieldProblem: TypeAlias = tuple[str, str]
 """A field's path, such as `executor_config.timeout`, and a message that names the fix."""
 Problems: TypeAlias = Sequence[FieldProblem]
-_T = TypeVar("_T")
 GO_TRUE_WORDS: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
 _GO_FALSE_WORDS: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
 _BLANK_OR_CONTROL_PATTERN: Final = re.compile(r"[\0- \x7f]")
@@ -44,7 +43,7 @@ class OptionReader:
         self.read_names: list[str] = []
         self.problems: list[FieldProblem] = []
 
-    def read(self, name: str, parse: Callable[[str], _T], default: _T) -> _T:
+    def read[T](self, name: str, parse: Callable[[str], T], default: T) -> T:
         """Return the value of an option, or `default` if it is missing, empty or invalid."""
         self.read_names.append(name)
         text = self._options.get(name)

@@ -138,7 +138,7 @@ def _stringify_json_values(text: str) -> str:
         if all(isinstance(value, str) for value in msgspec.json.decode(text).values()):
             return text
         return format_environment(_FLOATS_AS_TEXT_DECODER.decode(text))
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return text  # `parse_environment` says what is wrong
 
 

@@ -145,10 +145,8 @@ _T = TypeVar("_T")
 List = Annotated[tuple[_T, ...], Field(strict=False)]
 """A JSON list, stored as a tuple."""
 
-_S = TypeVar("_S", bound=Document)
 
-
-def parse_document(model: type[_S], data: object) -> _S:
+def parse_document[S: Document](model: type[S], data: object) -> S:
     """Read a record from a decoded JSON object. Raises SpecError with every problem."""
     try:
         return build_validator(model)(data)
@@ -157,5 +155,5 @@ def parse_document(model: type[_S], data: object) -> _S:
 
 
 @functools.cache
-def build_validator(model: type[_S]) -> Callable[[object], _S]:
+def build_validator[S: Document](model: type[S]) -> Callable[[object], S]:
     return TypeAdapter(model).validator.validate_python

@@ -19,6 +19,7 @@ from dkronpy.executors.docker.engine import EngineClient, EngineError, EngineUnr
 from dkronpy.executors.docker.images import ensure_image
 from dkronpy.executors.docker.options import DockerOptions, build_container_config, find_address
 from dkronpy.executors.owner import is_gone, this_run
+from dkronpy.util.tasks import shielded
 
 # ---- The output of a container, as the engine sends it.
 
@@ -71,7 +72,7 @@ class ContainerOutputWriter:
 
     async def drain(self) -> None:
         if self._task is not None:
-            await asyncio.shield(self._task)
+            await shielded(self._task)
 
     async def _write(self) -> None:
         while self.buffer:

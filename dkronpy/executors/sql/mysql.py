@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Sequence
 from contextlib import asynccontextmanager, closing, suppress
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, Literal
 
 import asyncmy
 from asyncmy import errors
@@ -16,6 +16,7 @@ from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.mysql_words import find_changed_tables, split_statements
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
 from dkronpy.storage.history.mysql.history import connect_options
+from dkronpy.util.tasks import shielded
 
 _INCOMPLETE_ROLLBACK_CODE: Final = 1196
 _DEADLOCK_CODE: Final = 1213
@@ -26,8 +27,6 @@ _TABLES_WITHOUT_TRANSACTIONS_SQL: Final = """
     WHERE transactions = 'NO' AND lower(table_name) IN %(names)s
     AND (table_schema = database() OR lower(table_schema) IN %(names)s)
 """
-
-T = TypeVar("T")
 
 
 @asynccontextmanager
@@ -85,11 +84,11 @@ class _MysqlTransaction(SqlTransaction):
                 (table,) = await cursor.fetchone()
                 raise base.make_guard_failure(f"the table {table} has no transactions, so changes could not be undone")
 
-    async def _read(self, response: Awaitable[T]) -> T:
+    async def _read[T](self, response: Awaitable[T]) -> T:
         """Await a response. If the caller is cancelled, it is still read, so that the connection stays usable."""
         self._reading = reading = asyncio.ensure_future(response)
         try:
-            return await asyncio.shield(reading)
+            return await shielded(reading)
         except errors.MySQLError as error:
             self._ended = True
             refused = self._read_only and error.args[:1] == (_READ_ONLY_CODE,)

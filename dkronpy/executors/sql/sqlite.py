@@ -8,17 +8,15 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, closing
 from functools import partial
 from pathlib import Path
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
+from dkronpy.util.tasks import shielded
 
 _BUSY_TIMEOUT_SECONDS: Final = 10
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 @asynccontextmanager
@@ -51,11 +49,11 @@ class _SqliteTransaction(SqlTransaction):
         self._connection = connection
         self._cursor = cursor
 
-    async def _run_in_thread(self, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    async def _run_in_thread[**P, T](self, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Do work in a thread. If the caller is cancelled, interrupt it and wait for its end."""
         task = asyncio.create_task(asyncio.to_thread(work, *args, **kwargs))
         try:
-            return await asyncio.shield(task)
+            return await shielded(task)
         except asyncio.CancelledError:
             self._connection.interrupt()
             await asyncio.gather(task, return_exceptions=True)

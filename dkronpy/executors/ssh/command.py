@@ -16,7 +16,7 @@ import asyncssh
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.ssh.login import SSH_FAILURE_EXIT_CODE
-from dkronpy.util.tasks import wait_for_event
+from dkronpy.util.tasks import shielded, wait_for_event
 
 _BOOTSTRAP_COMMAND: Final = (
     """exec /bin/sh -c 'eval "$1"' sh 'kill -s 0 -- -$$ 2>/dev/null || """
@@ -114,7 +114,7 @@ class RemoteCommand(asyncssh.SSHClientSession[bytes]):
                 if not await self._stop_group(grace):
                     await self._send_signals(grace)
                 await self._finished.wait()
-        except (TimeoutError, OSError, asyncssh.Error):
+        except TimeoutError, OSError, asyncssh.Error:
             self._set_result(None, f"{self._host} doesn't end the command: it may still be running there")
         finally:
             stopped.set_result(None)
@@ -122,12 +122,12 @@ class RemoteCommand(asyncssh.SSHClientSession[bytes]):
     async def _stop_group(self, grace: float) -> bool:
         """Stop the remote process group with a second command. Return false if that is impossible."""
         try:
-            group = await asyncio.wait_for(asyncio.shield(self._group), _QUIET_PERIOD_SECONDS)
+            group = await asyncio.wait_for(shielded(self._group), _QUIET_PERIOD_SECONDS)
             if group:
                 tries = round(grace * _STOP_CHECKS_PER_SECOND)
                 await self._connection.run(_STOP_COMMAND.format(group=group, tries=tries))
             return bool(group)
-        except (TimeoutError, asyncssh.ChannelOpenError):
+        except TimeoutError, asyncssh.ChannelOpenError:
             return False
 
     async def _send_signals(self, grace: float) -> None:

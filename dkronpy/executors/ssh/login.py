@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from functools import partial
 from pathlib import Path
-from typing import Final, cast
+from typing import Any, Final, cast
 
 import asyncssh
 
@@ -54,7 +54,7 @@ async def connect(address: SshAddress, options: SshOptions) -> asyncssh.SSHClien
         raise Failed(f"can't log in to {address}: {reason}", SSH_FAILURE_EXIT_CODE) from error
 
 
-def _build_key_options(options: SshOptions) -> dict[str, object]:
+def _build_key_options(options: SshOptions) -> dict[str, Any]:
     """Return asyncssh's options for private keys. If the job has a key, or only a password, no other key is tried."""
     if not options.key:
         return {} if _tries_keys(options) else {"client_keys": None}

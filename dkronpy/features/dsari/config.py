@@ -199,8 +199,8 @@ class _Section:
                 self.warn(key[:80], f"is an unknown key{self._suggest_key(key, keys)}")
         extra = self._values.get("dkron") if "dkron" in keys else None
         if isinstance(extra, dict):
-            for field, text in find_unknown_fields(Job, {"executor": "shell", **extra}):
-                self.warn(f"dkron.{field}", f"is an {text}")
+            for name, text in find_unknown_fields(Job, {"executor": "shell", **extra}):
+                self.warn(f"dkron.{name}", f"is an {text}")
 
     def _suggest_key(self, key: str, keys: Collection[str]) -> str:
         corrected = _KEY_CORRECTIONS.get(key, "")

@@ -111,7 +111,7 @@ class DirectoryJobWriter:
                     disabled = replace(job.value, source="", removed_from=self.source, disabled=True)
                     await self.catalog.jobs.put(disabled, by=self.by, expect=job.revision, take=True)
                     outcome = "disabled until it is back; its history is kept"
-            except (writing.EditConflictError, writing.JobNotFoundError):
+            except writing.EditConflictError, writing.JobNotFoundError:
                 continue  # changed or deleted in the meantime
             log.warning("job is no longer in its directory: %s", outcome, extra={"directory": self.source, "job": name})
             return

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -25,7 +25,6 @@ _EXECUTIONS_PER_PAGE: Final = 1000
 _NO_OUTPUT_QUERY: Final = {"output_size_limit": "0"}
 _IGNORED_JOB_FIELDS: Final = frozenset({"executor_config", "processors", "metadata", "retention", "notify", "notes"})
 """Fields of jobs that don't matter here. Earlier releases may have accepted values that this one rejects."""
-_T = TypeVar("_T")
 _Json = Mapping[str, Any]
 
 
@@ -98,7 +97,7 @@ def _related_jobs(jobs: Sequence[_Json], names: Collection[str]) -> list[str]:
     return [job["name"] for job in jobs if job["name"] in selected]
 
 
-def _if_available(request: Callable[[], _T]) -> _T | None:
+def _if_available[T](request: Callable[[], T]) -> T | None:
     """Return a request's result; None if the release lacks the route, or the caller's roles don't allow it."""
     try:
         return request()

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.features.alerts.messages.http import DeliveryError, PermanentDeliveryError
@@ -27,8 +27,6 @@ TURN_SECONDS: Final = 0.015
 """How long attempts may begin in one iteration of the event loop. A leader that stalls loses the lead."""
 RETRY_DELAYS_SECONDS: Final = (1.0, 5.0, 30.0)
 ERROR_LOG_INTERVAL_SECONDS: Final = 60.0
-
-Result = TypeVar("Result")
 
 
 class ReportSender:
@@ -52,7 +50,7 @@ class ReportSender:
         """Begin no further attempts. The reports that are waiting then wait until they are cancelled."""
         self._is_stopped = True
 
-    async def deliver(self, execution: Execution, send: Callable[[], Awaitable[Result]]) -> Result | None:
+    async def deliver[Result](self, execution: Execution, send: Callable[[], Awaitable[Result]]) -> Result | None:
         """Send a report, with retries after a DeliveryError. Return the result, or None after giving up."""
         has_failed = execution.state.is_final and not execution.success
         if self._waiting >= MAX_WAITING_REPORTS + (RESERVE_FOR_FAILURES if has_failed else 0):

@@ -55,7 +55,7 @@ async def _request_sync(server: AsyncTransport, request: SyncRequest) -> SyncRes
         return SyncFailure(str(error), is_peer_down=True)
     except Unavailable as error:
         return SyncFailure(f"{server.url} does not schedule: {error}", is_peer_down=True)
-    except (NotFound, msgspec.ValidationError):
+    except NotFound, msgspec.ValidationError:
         return SyncFailure(f"{server.url} can't have a standby: check standby-of, and upgrade its servers")
     except Refused as error:
         fix = ": standby-token must be one of its tokens with the role admin" if error.status in (401, 403) else ""

@@ -115,6 +115,6 @@ def _guess_content_type(body: bytes) -> str:
     """Recognize a JSON object or list, because many servers need its type."""
     try:
         _JSON_DECODER.decode(body)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return "application/octet-stream"
     return "application/json"

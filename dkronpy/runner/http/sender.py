@@ -147,7 +147,7 @@ class HttpSender:
             progress.begin(route, is_connected=True)
             try:
                 return idle, await idle.send(route.method, request)
-            except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError):
+            except aiohttp.ClientOSError, aiohttp.ServerDisconnectedError:
                 if not (idle.closed_before_request or route.method in IDEMPOTENT_METHODS):
                     raise
         progress.begin(route, is_connected=False)

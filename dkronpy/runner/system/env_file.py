@@ -31,7 +31,7 @@ async def read_env_file(
         async with asyncio.timeout(seconds):  # On some drives, a reader can't even be killed.
             text = await _READ_THREADS.run_shared(_read_as, path, seconds, *ids)
         variables = parse_env_file(text, inherited)
-    except (TimeoutError, subprocess.TimeoutExpired):
+    except TimeoutError, subprocess.TimeoutExpired:
         raise NotStartedError(f"env_file: {path} could not be read within {seconds:g}s") from None
     except (OSError, ValueError) as error:
         raise NotStartedError(f"env_file: {path}: {error}") from error

@@ -62,7 +62,7 @@ def touches_drive(drives: Set[str], path: str) -> bool:
                 return True
             try:
                 target = os.readlink(candidate)
-            except (OSError, ValueError):  # it is no link
+            except OSError, ValueError:  # it is no link
                 resolved = candidate
             else:
                 links += 1

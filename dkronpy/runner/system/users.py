@@ -62,7 +62,7 @@ def _look_up_su(user: str, group: str) -> JobUser:
     """Look up the user and group in a job's option `su`. Raises NotStartedError."""
     try:
         entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
-    except (KeyError, OverflowError):
+    except KeyError, OverflowError:
         raise NotStartedError(f"su: there is no user {user!r} on this node") from None
     gid = entry.pw_gid
     try:

@@ -99,7 +99,7 @@ class ProcessWatch:
         try:
             status = int(Path(f"/proc/{self.pid}/stat").read_bytes().rpartition(b")")[2].split()[_STAT_EXIT_CODE])
             return os.waitstatus_to_exitcode(status) or None
-        except (OSError, ValueError, IndexError):  # it is reaped, or a sandbox imitates only parts of /proc
+        except OSError, ValueError, IndexError:  # it is reaped, or a sandbox imitates only parts of /proc
             return None
 
     def close(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 import msgspec
 
@@ -36,8 +36,6 @@ from dkronpy.storage.catalog.kinds import (
     QuotedKind,
     SingletonKind,
 )
-
-Kind = TypeVar("Kind", bound=AnyKind)
 
 encode: Final = msgspec.json.Encoder().encode
 
@@ -127,13 +125,13 @@ class Keys:
         self.moved_marker = f"{root}moved"
         """A marker that is set and deleted by the last commits to SQLite, when the store moves to etcd."""
 
-    def _add(self, kind: Kind) -> Kind:
+    def _add[Kind: AnyKind](self, kind: Kind) -> Kind:
         if kind.name in self.kinds:
             raise ValueError(f"two kinds of records are called {kind.name!r}")
         self.kinds[kind.name] = kind.bind(self.root)
         return self.of(kind)
 
-    def of(self, kind: Kind) -> Kind:
+    def of[Kind: AnyKind](self, kind: Kind) -> Kind:
         """Return the copy of `kind` that is bound to this keyspace."""
         return cast("Kind", self.kinds[kind.name])
 

@@ -9,7 +9,7 @@ import functools
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 from urllib.parse import quote, unquote
 
 import msgspec
@@ -90,11 +90,8 @@ class LifeCycle:
 
 # ---- The forms of keys. Each class builds and parses one form.
 
-Id = TypeVar("Id")
-Record = TypeVar("Record")
 
-
-class RecordKind(ABC, Generic[Id, Record]):
+class RecordKind[Id, Record](ABC):
     """One kind of record. `name` is the first part of its keys. With `mirrored`, servers keep all records of the kind
     in memory. After a clock was ahead, `correct_times(record, now)` returns the record without times later than `now`.
     `rename(rename, record)` returns a mirrored record with the new name of a job that it mentions.
@@ -151,7 +148,7 @@ class RecordKind(ABC, Generic[Id, Record]):
         """Return what identifies a record, from the second and the third part of its key."""
 
 
-class SingletonKind(RecordKind[None, Record]):
+class SingletonKind[Record](RecordKind[None, Record]):
     """A kind with only one record, whose key is `KIND`."""
 
     def __call__(self) -> str:
@@ -164,7 +161,7 @@ class SingletonKind(RecordKind[None, Record]):
         return None
 
 
-class NamedKind(RecordKind[str, Record]):
+class NamedKind[Record](RecordKind[str, Record]):
     """A kind with keys of the form `KIND/NAME`, for validated names that need no escaping."""
 
     def __call__(self, name: str) -> str:
@@ -177,7 +174,7 @@ class NamedKind(RecordKind[str, Record]):
         return name
 
 
-class QuotedKind(NamedKind[Record]):
+class QuotedKind[Record](NamedKind[Record]):
     """A kind with keys of the form `KIND/NAME`, for names with any characters: nodes, paths, concurrency groups."""
 
     def __call__(self, name: str) -> str:
@@ -187,7 +184,7 @@ class QuotedKind(NamedKind[Record]):
         return unquote(name)
 
 
-class NumberedKind(RecordKind[tuple[str, int], Record]):
+class NumberedKind[Record](RecordKind[tuple[str, int], Record]):
     """A kind with keys of the form `KIND/JOB/NUMBER`. The number has 20 digits, so that keys sort by it."""
 
     def __call__(self, job: str, number: int) -> str:
@@ -204,7 +201,7 @@ class NumberedKind(RecordKind[tuple[str, int], Record]):
         return name, int(rest)
 
 
-class LabelledKind(RecordKind[tuple[str, str], Record]):
+class LabelledKind[Record](RecordKind[tuple[str, str], Record]):
     """A kind with keys of the form `KIND/JOB/LABEL`. Idempotency records have their caller instead of a job."""
 
     def __call__(self, job: str, label: str) -> str:
@@ -217,7 +214,7 @@ class LabelledKind(RecordKind[tuple[str, str], Record]):
         return name, rest
 
 
-class ExecutionKind(RecordKind[ExecutionKey, Record]):
+class ExecutionKind[Record](RecordKind[ExecutionKey, Record]):
     """A kind with keys of the form `KIND/JOB/EXECUTION`."""
 
     def __call__(self, execution: ExecutionKey) -> str:

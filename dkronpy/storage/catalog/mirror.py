@@ -8,7 +8,7 @@ import logging
 import time
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import AsyncExitStack, contextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.keys import Keys
@@ -23,8 +23,6 @@ from dkronpy.util.tasks import wait_for_event
 
 log = logging.getLogger(__name__)
 
-Id = TypeVar("Id")
-Record = TypeVar("Record")
 
 _RECORDS_PER_PAGE: Final = 5000
 
@@ -76,7 +74,7 @@ class Mirror(MirrorTables):
             return self._progress
         return EMPTY_STORE_MESSAGE if self._emptied else "the store can't be read"
 
-    async def wait_until_absent(self, kind: RecordKind[Id, Record], id: Id) -> None:
+    async def wait_until_absent[Id, Record](self, kind: RecordKind[Id, Record], id: Id) -> None:
         """Wait until a record is absent, for example a request that the leader deletes once it is carried out."""
         gone = asyncio.Event()
         with self.subscribed(lambda _: None if self.get(kind, id) else gone.set(), kind):

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -24,7 +24,6 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.tables import MirrorTables
 from dkronpy.storage.store.contract import Delete, Operation, Put
 
-_Value = TypeVar("_Value")
 _STATUS_FIELDS: Final = ("status", "status_group", "status_time", "status_for_past", "check")
 _ALERT_FIELDS: Final = ("outage", "flapping", "told", "pace", *_STATUS_FIELDS)
 """Without these, an incident that was opened since the snapshot would never be closed, and a closed one would return.
@@ -182,7 +181,7 @@ class StoreRollback:
         return JobState() if (last := self._states.get(last_name)) is None else last.value
 
 
-def _renamed(value: _Value, renames: Iterable[Rename], apply: Callable[[Rename, _Value], _Value]) -> _Value:
+def _renamed[Value](value: Value, renames: Iterable[Rename], apply: Callable[[Rename, Value], Value]) -> Value:
     for rename in renames:
         value = apply(rename, value)
     return value

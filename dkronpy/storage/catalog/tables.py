@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -30,15 +30,12 @@ from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
 from dkronpy.storage.store.contract import StoreEntry, StoreEvent
 
-Id = TypeVar("Id")
-Record = TypeVar("Record")
-
 _NO_JOB: Final = Job(name="")
 MAX_DECODED_STATES = 20_000
 """With more jobs than this, the mirror encodes their states, unless they are notable."""
 
 
-class Versioned(msgspec.Struct, Generic[Record], frozen=True, gc=False):
+class Versioned[Record](msgspec.Struct, frozen=True, gc=False):
     """A record and the store's revision of it."""
 
     value: Record
@@ -60,7 +57,7 @@ class ForeignValueError(Exception):
     """A key of the keyspace has a value that no server writes: another program uses the keyspace."""
 
 
-def decode_record(kind: RecordKind[Any, Record], key: str, value: bytes) -> Record:
+def decode_record[Record](kind: RecordKind[Any, Record], key: str, value: bytes) -> Record:
     try:
         return kind.decode(value)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -147,11 +144,11 @@ class MirrorTables:
         """The time of the newest deletion of a job that the watch has shown."""
         self._teams: Teams | None = None
 
-    def table(self, kind: RecordKind[Id, Record]) -> dict[Id, Versioned[Record]]:
+    def table[Id, Record](self, kind: RecordKind[Id, Record]) -> dict[Id, Versioned[Record]]:
         """Return all records of a kind that is mirrored."""
         return self._tables[kind.name]
 
-    def get(self, kind: RecordKind[Id, Record], id: Id) -> Versioned[Record] | None:
+    def get[Id, Record](self, kind: RecordKind[Id, Record], id: Id) -> Versioned[Record] | None:
         """Return a record of any kind that is mirrored."""
         return self._tables[kind.name].get(id)
 
@@ -360,7 +357,7 @@ class MirrorTables:
             _update_index(self.references, name, find_references(old), find_references(new))
 
 
-def _update_index(index: dict[Id, set[str]], job: str, before: set[Id], after: set[Id]) -> None:
+def _update_index[Id](index: dict[Id, set[str]], job: str, before: set[Id], after: set[Id]) -> None:
     """Move a job in an index from the keys `before` to the keys `after`."""
     for key in before - after:
         jobs = index[key]
@@ -371,7 +368,7 @@ def _update_index(index: dict[Id, set[str]], job: str, before: set[Id], after: s
         index.setdefault(key, set()).add(job)
 
 
-def _replace(table: dict[Id, Record], id: Id, new: Record | None) -> Record | None:
+def _replace[Id, Record](table: dict[Id, Record], id: Id, new: Record | None) -> Record | None:
     old = table.get(id)
     if new is not None:
         table[id] = new
@@ -380,7 +377,7 @@ def _replace(table: dict[Id, Record], id: Id, new: Record | None) -> Record | No
     return old
 
 
-def _replace_nested(by_job: dict[str, dict[Id, Record]], job: str, id: Id, new: Record | None) -> None:
+def _replace_nested[Id, Record](by_job: dict[str, dict[Id, Record]], job: str, id: Id, new: Record | None) -> None:
     _replace(by_job.setdefault(job, {}), id, new)
     if not by_job[job]:
         del by_job[job]

@@ -9,7 +9,7 @@ import random
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import ContextVar
-from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeAlias, TypeVar
+from typing import Any, ClassVar, Final, NamedTuple, Self, TypeAlias
 
 import msgspec
 
@@ -126,9 +126,6 @@ def is_owned_by_directory(record: Job | ConcurrencyGroup, source: str, take: boo
 
 # ---- Guarded commits, which return once the local mirror shows them.
 
-Id = TypeVar("Id")
-Record = TypeVar("Record")
-New = TypeVar("New")
 Now: TypeAlias = Callable[[], TimeNs]
 """A function that returns the time that the servers agree on."""
 CommitFunction: TypeAlias = Callable[[Sequence[Guard], Sequence[Operation]], Awaitable[int | None]]
@@ -180,7 +177,7 @@ class Writer:
             if rename.involves(name):
                 raise NameBusyError(f"a rename from or to {name!r} has not finished")
 
-    async def _update(
+    async def _update[Id, Record, New](
         self,
         kind: RecordKind[Id, Record],
         id: Id,
@@ -276,7 +273,7 @@ class Writer:
             # The epoch has only changed because there is a new leader, which is no conflict for this commit.
             revision = entry.revision
 
-    async def _confirm_unchanged(self, key: str, mirrored: Versioned[Record] | None) -> bool:
+    async def _confirm_unchanged[Record](self, key: str, mirrored: Versioned[Record] | None) -> bool:
         """Return whether the store still has a record as the mirror shows it, so that a write that changes nothing can
         be acknowledged. If not, return once the mirror has changed. Await nothing between reading `mirrored` and
         this call."""
@@ -344,17 +341,15 @@ def audit_id(event: AuditEvent) -> str:
     return f"{event.at:020d}-{random.getrandbits(24):06x}"
 
 
-def guard_unchanged(key: str, read: Versioned[Record] | None) -> Guard:
+def guard_unchanged[Record](key: str, read: Versioned[Record] | None) -> Guard:
     """Return the condition that a record is still as it was read."""
     return Guard(key, 0 if read is None else read.revision)
 
 
 # ---- Things that users name and edit: roles, tokens, concurrency groups, calendars, channels and secrets.
 
-Stored = TypeVar("Stored")
 
-
-class NamedRecords(Writer, ABC, Generic[Stored]):
+class NamedRecords[Stored](Writer, ABC):
     """The records of one kind, by name. Each change is audited in its commit, and made again after a conflict."""
 
     _audited_as: ClassVar[ObjectKind]
@@ -382,7 +377,7 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
         current = self._mirror.get(self._kind, name)
         return None if current is None else current.value
 
-    async def _put(
+    async def _put[New](
         self, name: str, make: Callable[[Stored | None], New], *, by: str, commit: CommitFunction | None = None
     ) -> tuple[Stored | None, New]:
         """Replace a record by `make(old)`, and return the old and the new value. None stands for an absent record."""

@@ -38,7 +38,7 @@ from dkronpy.storage.history.contract import (
 from dkronpy.storage.history.output import MAX_OUTPUT_LIMIT_BYTES, read_output, read_tails
 from dkronpy.storage.history.pruning import Pruner, TransactionRunner
 from dkronpy.storage.history.rules import count_by_day, newest_first, recent_dates, time_range_of_days
-from dkronpy.storage.history.tables import IndexProgress, T, Tables, Work
+from dkronpy.storage.history.tables import IndexProgress, Tables, Work
 from dkronpy.storage.history.text import Needle
 from dkronpy.util.tasks import translate_spurious_cancel
 
@@ -87,7 +87,7 @@ class HistoryWriteQueue:
         """Record executions and chunks, perhaps together with other writes. Raises what `record` raises."""
         await self._submit(executions=executions, chunks=chunks)
 
-    async def run(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def run[T](self, work: Callable[[], Awaitable[T]]) -> T:
         """Do `work` after everything accepted earlier, and return its result."""
         return await self._submit(work=work)
 
@@ -187,15 +187,15 @@ class DatabaseHistory(History):
         return min(self._output_limit(job), MAX_OUTPUT_LIMIT_BYTES)
 
     @abstractmethod
-    async def _read(self, work: Work[T]) -> T:
+    async def _read[T](self, work: Work[T]) -> T:
         """Do work that only reads, and return its result."""
 
     @abstractmethod
-    async def _write(self, work: Work[T]) -> T:
+    async def _write[T](self, work: Work[T]) -> T:
         """Do work in a transaction that no other write overlaps. Return its result once it is durable. `work` and its
         result can be pickled, so that another process can do it."""
 
-    async def _read_for_pruning(self, work: Work[T]) -> T:
+    async def _read_for_pruning[T](self, work: Work[T]) -> T:
         """Do work that only reads, and that can be pickled."""
         return await self._read(work)
 

@@ -18,7 +18,7 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.changes import ApplyChanges, HistoryChange, MergeFires, RemoveRuns
 from dkronpy.storage.history.contract import NO_OVERRIDES, RetentionByJob, RetentionPolicy
 from dkronpy.storage.history.rules import RAN_STATES, age_limits, count_limits
-from dkronpy.storage.history.tables import T, Tables, Work
+from dkronpy.storage.history.tables import Tables, Work
 
 MAX_UNCHECKED_EXECUTIONS: Final = 20
 """A job with this many new executions is checked in the next round."""
@@ -32,7 +32,7 @@ _MAX_EXECUTIONS_BETWEEN_CALLS: Final = 200_000
 class TransactionRunner(Protocol):
     """A function that does work in one transaction and returns its result."""
 
-    def __call__(self, work: Work[T], /) -> Awaitable[T]: ...
+    def __call__[T](self, work: Work[T], /) -> Awaitable[T]: ...
 
 
 class Pruner:

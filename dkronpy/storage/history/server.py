@@ -8,23 +8,21 @@ from abc import abstractmethod
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from ssl import SSLContext
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.storage.history.contract import HistoryError, OutputLimit
 from dkronpy.storage.history.database import DatabaseHistory, HistoryWriteQueue
-from dkronpy.storage.history.tables import T, Tables, Work
+from dkronpy.storage.history.tables import Tables, Work
 
 log = logging.getLogger(__name__)
 
 # ---- A pool of connections to a server.
 
-C = TypeVar("C")
 
-
-class DatabasePool(Generic[C]):
+class DatabasePool[C]:
     """Lends at most `limit` connections at a time. `connect` opens one if none is idle, and `drop` closes one."""
 
     def __init__(self, connect: Callable[[], Awaitable[C]], drop: Callable[[C], None], limit: int) -> None:
@@ -91,8 +89,6 @@ def add_tls_hint(message: str) -> str:
 
 # ---- A history in a database server: reads share a few connections, writes follow each other.
 
-M = TypeVar("M")
-
 
 MAX_CONNECTIONS: Final = 4
 CONNECT_TIMEOUT_SECONDS: Final = 5.0
@@ -105,7 +101,7 @@ NO_PRIMARY_KEY_WARNING: Final = (
 )
 
 
-def pending_migrations(migrations: Sequence[M], version: int) -> Sequence[M]:
+def pending_migrations[M](migrations: Sequence[M], version: int) -> Sequence[M]:
     """Return the migrations that a schema of `version` lacks. Raises HistoryError if the schema is newer."""
     if version > len(migrations):
         raise HistoryError(
@@ -119,7 +115,7 @@ class HistoryUnavailableError(HistoryError):
     """The server can't be reached, or the connection broke."""
 
 
-class ServerHistory(DatabaseHistory, Generic[C]):
+class ServerHistory[C](DatabaseHistory):
     """A history in a database server. It opens even while the server is down, and every call connects if necessary.
 
     If a connection breaks, the work is done once more. That is harmless because all writes are idempotent, and it hides
@@ -197,13 +193,13 @@ class ServerHistory(DatabaseHistory, Generic[C]):
             raise translated from error
         return connection
 
-    async def _run_with_retry(self, work: Work[T], *, writing: bool) -> T:
+    async def _run_with_retry[T](self, work: Work[T], *, writing: bool) -> T:
         try:
             return await self._run_once(work, writing=writing)
         except HistoryUnavailableError:
             return await self._run_once(work, writing=writing)
 
-    async def _run_once(self, work: Work[T], *, writing: bool) -> T:
+    async def _run_once[T](self, work: Work[T], *, writing: bool) -> T:
         try:
             async with self._connections.use() as connection, asyncio.timeout(TRANSACTION_TIMEOUT_SECONDS):
                 if not writing:
@@ -221,11 +217,11 @@ class ServerHistory(DatabaseHistory, Generic[C]):
                 raise
             raise translated from error
 
-    async def _read(self, work: Work[T]) -> T:
+    async def _read[T](self, work: Work[T]) -> T:
         self._write_queue.check_open()
         return await self._run_with_retry(work, writing=False)
 
-    async def _write(self, work: Work[T]) -> T:
+    async def _write[T](self, work: Work[T]) -> T:
         return await self._write_queue.run(lambda: self._run_with_retry(work, writing=True))
 
     async def _submit_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
@@ -16,8 +16,6 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import SCAN_PAGE_EXECUTIONS, AuditLog, DayCount, ExecutionQuery, PagePosition
 from dkronpy.storage.history.rules import MIN_INT64
 from dkronpy.storage.history.text import Needle
-
-T = TypeVar("T")
 
 States = Collection[ExecutionState]
 ExecutionsByKey = dict[ExecutionKey, Execution]
@@ -221,5 +219,5 @@ class Tables(ABC):
         """Return the job's groups > `above` with skipped or missed fires, oldest first."""
 
 
-Work = Callable[[Tables], Coroutine[Any, Any, T]]
+type Work[T] = Callable[[Tables], Coroutine[Any, Any, T]]
 """Work for one transaction. It is called again if the transaction fails, so it must not keep state."""

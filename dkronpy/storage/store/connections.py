@@ -9,17 +9,16 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from enum import Enum
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from dkronpy.storage.store.contract import StoreAccess, StoreError, StoreUnavailableError
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port, split_host_port
-from dkronpy.util.tasks import wait_for_event
+from dkronpy.util.tasks import shielded, wait_for_event
 from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 # ---- Endpoints and TLS files from the settings.
 
@@ -46,7 +45,7 @@ def parse_endpoint(endpoint: str, store: str, default_port: int) -> tuple[str, b
         raise ValueError(f"{endpoint!r} is not an address of {store}: {fix}") from None
 
 
-def create_tls_context(store: str, access: StoreAccess, make: Callable[[str, TlsFiles], T]) -> T:
+def create_tls_context[T](store: str, access: StoreAccess, make: Callable[[str, TlsFiles], T]) -> T:
     """Return the TLS context for the store named `store`. Raises StoreUnavailableError for an unusable file."""
     try:
         return make(store, TlsFiles(*access.tls_files))
@@ -122,11 +121,7 @@ class StoreConnection(Protocol):
         """Accept no more calls. Calls under way may still be answered."""
 
 
-C = TypeVar("C", bound=StoreConnection)
-M = TypeVar("M")
-
-
-class Failover(ABC, Generic[M, C]):
+class Failover[M, C: StoreConnection](ABC):
     """Keeps a connection to the first of `endpoints` that works. `store` is the store's name in messages."""
 
     def __init__(self, store: str, endpoints: Sequence[M]) -> None:
@@ -154,7 +149,7 @@ class Failover(ABC, Generic[M, C]):
         if self._connecting is None:
             self._connecting = asyncio.create_task(self._connect_to_any())
         # All callers wait for the same attempt, so cancelling one caller must not cancel the attempt.
-        connection = await asyncio.shield(self._connecting)
+        connection = await shielded(self._connecting)
         if isinstance(connection, StoreUnavailableError):
             raise StoreUnavailableError(str(connection))  # each waiting task needs its own copy
         return connection
@@ -199,7 +194,7 @@ class Failover(ABC, Generic[M, C]):
             self._connecting = None
 
 
-async def find_failing_endpoints(endpoints: Sequence[M], diagnose: Callable[[M], Awaitable[str]]) -> dict[str, str]:
+async def find_failing_endpoints[M](endpoints: Sequence[M], diagnose: Callable[[M], Awaitable[str]]) -> dict[str, str]:
     """Probe all endpoints at once, and return a message for each failing endpoint, as `Store.failing_members` does.
     `diagnose` returns why an endpoint does not work, or an empty string if it works."""
     if len(endpoints) < 2:

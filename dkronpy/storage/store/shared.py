@@ -6,15 +6,12 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import AsyncExitStack, aclosing
-from typing import Generic, TypeVar
 
 from dkronpy.storage.store.contract import Store, StoreAccess, StoreEvent, StoreUnavailableError
 from dkronpy.storage.store.watches import ChangeLog, Watches
 
-T = TypeVar("T")
 
-
-class SharedStore(Store, Generic[T]):
+class SharedStore[T](Store):
     """A store in an external service. `T` is the object through which the open store reaches that service.
 
     The constructors of the subclasses raise ValueError for an invalid address. If an endpoint fails, the store uses the
@@ -46,7 +43,7 @@ class SharedStore(Store, Generic[T]):
         return self._opened
 
 
-class ChangeLogStore(SharedStore[T]):
+class ChangeLogStore[T](SharedStore[T]):
     """A shared store whose service has no suitable watches. Each commit adds to a `ChangeLog`, which watches read."""
 
     def _serve_watches(self, cleanup: AsyncExitStack, changes: ChangeLog, written_revision: Callable[[], int]) -> None:
@@ -55,7 +52,7 @@ class ChangeLogStore(SharedStore[T]):
         self._watches = Watches(changes, self._access.resume_timeout)
         cleanup.push_async_callback(lambda: self._watches.close(written_revision(), self._access.timeout))
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent]]:
         self._require_open()
         async with aclosing(self._watches.watch(prefix, revision)) as batches:
             async for events in batches:

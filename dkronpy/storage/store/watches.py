@@ -84,7 +84,7 @@ class ChangeFeed:
         finally:
             del self._readers[reader]
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent]]:
         """Implement `Store.watch`."""
         reader = _FeedReader(revision)
         self._readers[reader] = None
@@ -165,7 +165,7 @@ class Watches:
         self._all_joined.set()
         self._closing = asyncio.Event()
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent]]:
         """Implement `Store.watch`: read older changes from the log, then join the feed."""
         self._starting += 1
         self._all_joined.clear()

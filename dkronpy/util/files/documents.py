@@ -196,6 +196,8 @@ def _parse_yaml(text: str, progress: Callable[[int, int], None] | None) -> list[
     try:
         return list(_YamlBuilder(loader.get_event))
     except yaml.MarkedYAMLError as error:
+        if "nesting depth" in (error.problem or ""):  # libyaml reads ahead, and may reach its own, higher limit first.
+            raise _depth_error() from None
         raise FormatError(explain_yaml_error(error, text)) from None
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1

@@ -35,19 +35,17 @@ class TlsFiles(NamedTuple):
 def default_context(
     authorities: OptionalPath = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH, pem: str = ""
 ) -> ssl.SSLContext:
-    """Return a context that checks certificates alike on every version of Python. It trusts the authorities in a file
-    or in the text `pem`, or else the system's. Raises OSError.
-
-    From 3.13 on, Python's own default refuses certificates without key identifiers, as many private authorities make
-    them. It also trusts an intermediate authority without its root, which older versions don't."""
+    """Return a context that trusts the authorities in a file or in the text `pem`, or else the system's. Unlike
+    Python's default, it accepts certificates without key identifiers, as many private authorities make them. Raises
+    OSError."""
     context = ssl.create_default_context(purpose, cafile=authorities, cadata=pem or None)  # noqa: TID251
-    context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 
 
 @cache
 def https_context() -> ssl.SSLContext:
-    """Return the context to use instead of aiohttp's default, which differs between versions of Python."""
+    """Return the context to use instead of aiohttp's default, which requires key identifiers."""
     context = default_context()
     context.set_alpn_protocols(["http/1.1"])
     return context

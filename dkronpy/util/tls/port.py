@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from aiohttp import web
 from aiohttp.typedefs import Handler
@@ -81,7 +81,7 @@ class TlsPort:
     def _accept(self) -> None:
         try:
             connection, _ = self._listener.accept()
-        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+        except BlockingIOError, InterruptedError, ConnectionAbortedError:
             return
         except OSError as error:
             log.error("can't accept connections on port %d: %s", self._listener.getsockname()[1], error.strerror)
@@ -148,10 +148,7 @@ class LoadedCertificates(Protocol):
     def expiries(self) -> Sequence[CertificateExpiry]: ...
 
 
-_CertificatesT = TypeVar("_CertificatesT", bound=LoadedCertificates)
-
-
-class CertificateReloader(Generic[_CertificatesT]):
+class CertificateReloader[CertificatesT: LoadedCertificates]:
     """Holds the newest valid certificates, and reports when they expire. `kind` names them in messages.
 
     `read` returns the files' content, to detect changes. `check` validates and loads the files. Both may raise
@@ -161,7 +158,7 @@ class CertificateReloader(Generic[_CertificatesT]):
         self,
         kind: str,
         read: Callable[[], object],
-        check: Callable[[], _CertificatesT],
+        check: Callable[[], CertificatesT],
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
         self._kind = kind

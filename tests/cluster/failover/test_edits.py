@@ -76,7 +76,7 @@ def write(cluster: Cluster, rng: random.Random, method: str, path: str, body: ob
     while True:
         try:
             return rng.choice(cluster.servers).call(method, path, body, timeout=60), doubtful
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             if time.monotonic() > deadline:
                 raise
             doubtful = True

@@ -50,7 +50,7 @@ def test_jobs_answered_with_201_survive_kill_9(make_agent: Callable[..., Agent],
                 }
                 try:
                     answer = agent.call("POST", f"/v1/jobs{'?runoncreate' if run else ''}", document)
-                except (OSError, http.client.HTTPException):
+                except OSError, http.client.HTTPException:
                     return name
                 assert answer.status == 201, answer.body
                 name = tried

@@ -17,7 +17,7 @@ def test_a_path_can_have_letters_that_the_locale_lacks(tmp_path):
     checkout = tmp_path / "Büro"
     (checkout / "dkronpy").mkdir(parents=True)
     (checkout / "dkronpy" / "__init__.py").touch()
-    for name in (".ci/venv.sh", "requirements-build.txt"):
+    for name in (".ci/venv.sh", ".python-version", "requirements-build.txt"):
         (checkout / name).parent.mkdir(exist_ok=True)
         shutil.copy(ROOT / name, checkout / name)
     script = f"""
@@ -37,6 +37,7 @@ def test_a_path_can_have_letters_that_the_locale_lacks(tmp_path):
 
 def test_a_command_says_that_it_waits_for_another_installation(tmp_path):
     (tmp_path / ".cache").mkdir()
+    shutil.copy(ROOT / ".python-version", tmp_path)
     script = f'root=$PWD; . "{ROOT}/.ci/venv.sh"; fill_venv() {{ :; }}; ensure_venv'
     with (tmp_path / ".cache" / "venv.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

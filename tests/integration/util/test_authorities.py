@@ -1,4 +1,4 @@
-"""Certificates without key identifiers, which Python refuses by default from 3.13 on."""
+"""Certificates without key identifiers, which Python refuses by default."""
 
 from __future__ import annotations
 
@@ -31,21 +31,13 @@ from tests.support.processes import HOST
 
 @pytest.fixture(autouse=True)
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """The certificates, whose authority the system trusts. Every Python gets the default of 3.13."""
+    """The certificates, whose authority the system trusts."""
     authority = Authority(identifiers=False)
     authority.write(tmp_path)
     for name in ("server", "client"):
         authority.issue(tmp_path, name)
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
-    usual = ssl.create_default_context
-
-    def strict(*arguments, **options) -> ssl.SSLContext:
-        context = usual(*arguments, **options)
-        context.verify_flags |= ssl.VERIFY_X509_STRICT
-        return context
-
-    monkeypatch.setattr(ssl, "create_default_context", strict)
-    monkeypatch.setattr(aiohttp.connector, "_SSL_CONTEXT_VERIFIED", strict())
+    monkeypatch.setattr(aiohttp.connector, "_SSL_CONTEXT_VERIFIED", ssl.create_default_context())
     https_context.cache_clear()
     yield tmp_path
     https_context.cache_clear()

@@ -135,7 +135,7 @@ class Leaders:
             await self.may_lead.wait()
             try:
                 await self._lead()
-            except* (TimeoutError, LeadershipLostError, StoreError):
+            except* TimeoutError, LeadershipLostError, StoreError:
                 self._death = None
             await asyncio.sleep(self._rng.random())
 

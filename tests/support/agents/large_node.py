@@ -14,7 +14,6 @@ from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager
 from itertools import cycle, islice
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 import uvloop
@@ -56,10 +55,7 @@ _TICK = 0.1
 _ENDS = (ExecutionState.SUCCESS,) * 18 + (ExecutionState.FAILED, ExecutionState.SKIPPED)
 
 
-_T = TypeVar("_T")
-
-
-def batched(items: Iterable[_T], size: int) -> Iterator[list[_T]]:
+def batched[T](items: Iterable[T], size: int) -> Iterator[list[T]]:
     """Yield lists of `size` items."""
     iterator = iter(items)
     while batch := list(islice(iterator, size)):

@@ -28,7 +28,7 @@ def cancel(file: Path) -> None:
             strike("lease")
         return await commit(self, guards, operations)
 
-    async def watched(self: EtcdStore, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
+    async def watched(self: EtcdStore, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent]]:
         async with aclosing(watch(self, prefix, revision)) as batches:
             async for batch in batches:
                 strike("watch")

@@ -17,7 +17,7 @@ from dkronpy.storage.store.etcd.store import EtcdStore
 def hold_back(file: Path) -> None:
     watch = EtcdStore.watch
 
-    async def held_back(self: EtcdStore, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
+    async def held_back(self: EtcdStore, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent]]:
         async with aclosing(watch(self, prefix, revision)) as batches:
             async for batch in batches:
                 while file.exists():  # noqa: ASYNC110, ASYNC240 (another process creates and removes the file)

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, asynccontextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Final, Self, TypeVar
+from typing import TYPE_CHECKING, Final, Self
 
 import pytest
 
@@ -19,8 +19,6 @@ if TYPE_CHECKING:
 WITHIN: Final = 60.0
 """Seconds that a test waits for anything. This allows for a machine that stalls now and then."""
 
-T = TypeVar("T")
-
 
 @asynccontextmanager
 async def opened(store: Store) -> AsyncGenerator[Store]:
@@ -32,14 +30,14 @@ async def opened(store: Store) -> AsyncGenerator[Store]:
         await store.close()
 
 
-async def answered(ask: Callable[[], Awaitable[T]]) -> T:
+async def answered[T](ask: Callable[[], Awaitable[T]]) -> T:
     """Call a healthy store until it answers. The call must be safe to repeat. Tests of failures use short time limits,
     which a stalled machine can exceed."""
     deadline = asyncio.get_running_loop().time() + WITHIN
     while True:
         try:
             return await ask()
-        except (StoreUnavailableError, OutcomeUnknownError):
+        except StoreUnavailableError, OutcomeUnknownError:
             if asyncio.get_running_loop().time() > deadline:
                 raise
             await asyncio.sleep(0.05)
@@ -51,7 +49,7 @@ async def soon(store: Store, key: str = "works") -> int:
         while True:
             try:
                 return await store.commit([], [Put(key, b"")])
-            except (StoreUnavailableError, OutcomeUnknownError):
+            except StoreUnavailableError, OutcomeUnknownError:
                 await asyncio.sleep(0.05)
 
 

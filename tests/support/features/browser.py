@@ -8,7 +8,7 @@ import shutil
 from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from selenium import webdriver
 from selenium.common.exceptions import (
@@ -26,7 +26,6 @@ from tests.support.processes import free_port
 from tests.support.waiting import WaitTimeout, until
 
 AXE = ROOT / ".cache" / "system" / "axe.js"
-T = TypeVar("T")
 
 WIDE, PHONE = (1360, 900), (390, 844)
 
@@ -155,14 +154,14 @@ class Browser:
             lambda: self.script(_FIND, selector, containing), within, f"{selector} with {containing!r} is shown"
         )
 
-    def _use(self, selector: str, containing: str, use: Callable[[WebElement], T]) -> T:
+    def _use[T](self, selector: str, containing: str, use: Callable[[WebElement], T]) -> T:
         """Use an element. Retry if the page redraws it or something covers it."""
 
         def used() -> tuple[T] | None:
             found = self.find(selector, containing)
             try:
                 return (use(found),)
-            except (StaleElementReferenceException, ElementNotInteractableException):
+            except StaleElementReferenceException, ElementNotInteractableException:
                 return None
             except ElementClickInterceptedException:
                 with suppress(StaleElementReferenceException):

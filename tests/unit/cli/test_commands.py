@@ -64,8 +64,6 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
         *("dkronpy.core.values.units", "dkronpy.util.net", "dkronpy.util.net.hosts"),
     }
     heavy = {"aiohttp", "asyncio", "email", "msgspec", "pydantic", "ssl", "subprocess", "yaml"}
-    if sys.version_info < (3, 14):  # argparse needs it since then
-        heavy |= {"dataclasses"}
     assert heavy.isdisjoint(loaded)
 
 

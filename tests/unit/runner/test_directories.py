@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -30,13 +28,12 @@ def test_a_value_that_yaml_can_not_convert(tmp_path: Path, text: str, problem: s
 
 
 @pytest.fixture
-def job(tmp_path: Path) -> Iterator[Path]:
+def job(tmp_path: Path) -> Path:
     """A job's directory, with three executions too many."""
     job = RunDirectories(tmp_path).job_path("job")
     for number in range(1, MAX_DIRECTORIES_PER_JOB + 4):
         (job / f"{number}-1-n").mkdir(parents=True)
-    yield job
-    subprocess.run(["rm", "-r", job], check=True)  # unlike Python, it deletes any depth
+    return job
 
 
 def nest(directory: Path, levels: int) -> None:
@@ -49,17 +46,13 @@ def nest(directory: Path, levels: int) -> None:
     os.close(outer)
 
 
-def test_pruning_continues_after_what_it_can_not_delete(tmp_path: Path, job: Path, caplog: pytest.LogCaptureFixture):
+def test_pruning_deletes_any_depth_and_continues_after_an_error(tmp_path: Path, job: Path, caplog):
     nest(job / "1-1-n", sys.getrecursionlimit())
     (job / "2-1-n").rmdir()
     (job / "2-1-n").touch()
     RunDirectories(tmp_path).prune("job", ())
-    assert [name for name in ("1-1-n", "2-1-n", "3-1-n", "4-1-n") if (job / name).exists()] == [
-        "1-1-n",
-        "2-1-n",
-        "4-1-n",
-    ]
-    assert len(caplog.messages) == 2
+    assert [name for name in ("1-1-n", "2-1-n", "3-1-n", "4-1-n") if (job / name).exists()] == ["2-1-n", "4-1-n"]
+    assert len(caplog.messages) == 1
 
 
 def test_pruning_leaves_the_jobs_own_files(tmp_path: Path, job: Path):

@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import quote, urlencode, urlsplit
 
 import aiohttp
@@ -34,8 +34,6 @@ REQUEST_TIMEOUT_SECONDS: Final = 10.0
 _MAX_BODY_BYTES: Final = 1 << 20
 _REQUEST_HEADERS: Final = {"User-Agent": f"dkron/{__version__}", "Accept": "application/json"}
 
-_Response = TypeVar("_Response")
-
 
 class ProviderError(Exception):
     """The provider can't be used, or its response is invalid. The message tells the user why, and what to do."""
@@ -54,9 +52,9 @@ class _OAuthErrorBody(msgspec.Struct):
     error_description: str = ""
 
 
-async def fetch_json(
-    url: str, schema: type[_Response], ca_file: Path | None, headers: Mapping[str, str] | None = None, form: str = ""
-) -> _Response:
+async def fetch_json[Response](
+    url: str, schema: type[Response], ca_file: Path | None, headers: Mapping[str, str] | None = None, form: str = ""
+) -> Response:
     """Send a GET, or with a `form` a POST, and return the decoded response. Raises ProviderError."""
     where = f"the identity provider at {urlsplit(url).netloc}"
     try:

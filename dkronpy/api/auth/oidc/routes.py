@@ -235,7 +235,7 @@ def _read_attempt(request: Request, state: str) -> SignInAttempt:
     """Return the sign-in that this browser has begun. Raises ProviderError."""
     try:
         attempt = msgspec.json.decode(urlsafe_b64decode(request.cookies.get(_ATTEMPT_COOKIE, "")), type=SignInAttempt)
-    except (ValueError, msgspec.DecodeError):
+    except ValueError, msgspec.DecodeError:
         attempt = None
     if attempt is None or not hmac.compare_digest(attempt.state.encode(), state.encode()):
         raise ProviderError("This sign-in has expired or began in another browser: sign in again.")

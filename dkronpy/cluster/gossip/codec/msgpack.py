@@ -31,7 +31,7 @@ def unpack(data: bytes, offset: int = 0, values: int = MAX_VALUES) -> tuple[Valu
     or if its containers have more than `values` elements."""
     try:
         return _unpack(data, offset, MAX_DEPTH, [values])
-    except (IndexError, struct.error):
+    except IndexError, struct.error:
         raise IncompleteDataError("the value is cut off") from None
 
 

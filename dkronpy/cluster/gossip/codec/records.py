@@ -7,7 +7,7 @@ from __future__ import annotations
 import types
 from collections.abc import Callable
 from functools import cache
-from typing import Annotated, Any, Final, TypeVar, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -35,7 +35,6 @@ U32 = Annotated[int, range(1 << 32)]
 U63 = Annotated[int, range(1 << 63)]
 I64 = Annotated[int, range(-(1 << 63), 1 << 63)]
 
-R = TypeVar("R", bound=WireRecord)
 _Reader = Callable[[Value], Any]
 _Writer = Callable[[Any], bytes]
 
@@ -45,7 +44,7 @@ def encode(record: WireRecord) -> bytes:
     return _record_writer(type(record))(record)
 
 
-def decode(kind: type[R], data: bytes, offset: int = 0, values: int = MAX_VALUES) -> tuple[R, int]:
+def decode[R: WireRecord](kind: type[R], data: bytes, offset: int = 0, values: int = MAX_VALUES) -> tuple[R, int]:
     """Return the record at `offset`, which may have `values` elements, and the offset of its end. Raises CodecError."""
     value, offset = unpack(data, offset, values)
     return _record_reader(kind)(value), offset
@@ -55,7 +54,7 @@ def decode(kind: type[R], data: bytes, offset: int = 0, values: int = MAX_VALUES
 
 
 @cache
-def _record_reader(kind: type[R]) -> Callable[[Value], R]:
+def _record_reader[R: WireRecord](kind: type[R]) -> Callable[[Value], R]:
     hints = get_type_hints(kind, include_extras=True)
     declared = msgspec.structs.fields(kind)
     fields = {field.encode_name.encode(): (field.name, _reader(hints[field.name])) for field in declared}

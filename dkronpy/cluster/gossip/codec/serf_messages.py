@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from enum import IntEnum, IntFlag
 from functools import lru_cache
-from typing import ClassVar, Final, NamedTuple, TypeAlias, TypeVar, get_args
+from typing import ClassVar, Final, NamedTuple, TypeAlias, get_args
 
 from msgspec import field
 
@@ -196,7 +196,6 @@ class WireMember(WireRecord, frozen=True):
 
 SerfMessage: TypeAlias = LeaveIntent | JoinIntent | UserEvent | SerfQuery | SerfResponse
 Payload: TypeAlias = SerfMessage | SerfState | KeyRequest | KeyResponse | WireMember
-P = TypeVar("P", SerfState, KeyRequest, KeyResponse, WireMember)
 
 _CLASS_BY_KIND: Final[dict[int, type[SerfMessage]]] = {cls.kind: cls for cls in get_args(SerfMessage)}
 
@@ -235,7 +234,7 @@ def decode_serf(data: bytes) -> SerfMessage | Relay | None:
     return None if kind is None else decode(kind, data, 1)[0]
 
 
-def decode_as(kind: type[P], data: bytes) -> P:
+def decode_as[P: (SerfState, KeyRequest, KeyResponse, WireMember)](kind: type[P], data: bytes) -> P:
     """Decode a message that must be of this kind. Raises CodecError."""
     if data[:1] != bytes((kind.kind,)):
         raise CodecError(f"expected a {kind.__name__}")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 _MAX_PLAUSIBLE_TIME: Final = 1 << 62
 
@@ -33,10 +33,8 @@ MAX_REMEMBERED_TIMES: Final = 512
 MAX_ITEMS_PER_TIME: Final = 64
 """The most items of one Lamport time. There are several if nodes act at the same time."""
 
-T = TypeVar("T", bound=Hashable)
 
-
-class RecentItems(Generic[T]):
+class RecentItems[T: Hashable]:
     """A ring buffer of the items of recent Lamport times. Older items, or any before `min_time`, are never new."""
 
     def __init__(self, min_time: int) -> None:

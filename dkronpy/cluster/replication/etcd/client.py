@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, aclosing
-from typing import Final, TypeVar
+from typing import Final
 
 from aetcd import rpc
 
@@ -15,8 +15,6 @@ from dkronpy.storage.store.collector import ChangeCollector
 from dkronpy.storage.store.contract import Store, StoreAccess, StoreUnavailableError, list_pages
 from dkronpy.storage.store.etcd.endpoints import describe_error, raise_if_closed
 from dkronpy.storage.store.etcd.store import EtcdStore
-
-T = TypeVar("T")
 
 LOCAL_TIMEOUT_SECONDS: Final = 2.0
 QUORUM_TIMEOUT_SECONDS: Final = 5.0
@@ -49,7 +47,7 @@ class EtcdAdminClient:
         await store.open()
         return store
 
-    async def _call(self, call: Callable[[rpc.Channel], Awaitable[T]]) -> T:
+    async def _call[T](self, call: Callable[[rpc.Channel], Awaitable[T]]) -> T:
         if self._channel is None:
             self._channel = rpc.insecure_channel(self._address, options=_GRPC_OPTIONS)
         try:

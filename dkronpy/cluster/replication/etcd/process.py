@@ -246,5 +246,5 @@ def _parse_fatal_message(line: str) -> str:
         entry = json.loads(line)
         serious = entry["level"] in ("fatal", "panic") or MEMBER_REMOVED_MESSAGE in line
         return ": ".join(filter(None, (entry["msg"], entry.get("error")))) if serious else ""
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return line[:300] if line.startswith(("panic:", "fatal error:")) else ""

@@ -25,7 +25,7 @@ from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.storage.history.changes import HistoryChange
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, OutputLimit
 from dkronpy.storage.history.sqlite.history import SqliteHistory
-from dkronpy.storage.history.tables import IndexProgress, T, Work
+from dkronpy.storage.history.tables import IndexProgress, Work
 from dkronpy.storage.store.contract import Store, StoreError
 from dkronpy.util.tasks import start_critical_task
 
@@ -205,11 +205,11 @@ class ReplicatedHistory(SqliteHistory):
 
     # ---- reads and writes
 
-    async def _read(self, work: Work[T]) -> T:
+    async def _read[T](self, work: Work[T]) -> T:
         with nullcontext() if self._alone else self._file.recording_damage():
             return await super()._read(work)
 
-    async def _write(self, work: Work[T]) -> T:
+    async def _write[T](self, work: Work[T]) -> T:
         with nullcontext() if self._alone else self._file.recording_damage():
             return await super()._write(work)
 

@@ -25,6 +25,7 @@ from dkronpy.storage.history.changes import HistoryChange, RewriteFires, WriteRu
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryRejectedError
 from dkronpy.storage.history.sqlite.database import FrozenFile, SqliteDatabase, inspect
 from dkronpy.storage.history.sqlite.history import on_connection
+from dkronpy.util.tasks import shielded
 
 log = logging.getLogger(__name__)
 
@@ -162,7 +163,7 @@ class ReplicaFile:
         as PATH.old if it may have runs that the copy lacks. A cancellation waits until the swap is done."""
         replacing = asyncio.create_task(self._replace(era))
         try:
-            await asyncio.shield(replacing)
+            await shielded(replacing)
         except asyncio.CancelledError:
             await asyncio.gather(replacing, return_exceptions=True)
             raise

@@ -8,7 +8,7 @@ import os
 import shutil
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from pathlib import Path
-from typing import Any, BinaryIO, Final, TypeVar
+from typing import Any, BinaryIO, Final
 
 import msgspec
 from aiohttp import ClientError
@@ -58,7 +58,6 @@ class FileRefused(msgspec.Struct, frozen=True, tag="refused"):
 
 
 _ENDPOINT: Final = RpcEndpoint(PATH, FileRequest | ChunkAck, FileOffer | FileChunk | FileRefused)
-M = TypeVar("M")
 
 
 class _Transfer:
@@ -69,7 +68,7 @@ class _Transfer:
         self.send = channel.send
         self._messages = messages
 
-    async def expect(self, kind: type[M]) -> M:
+    async def expect[M](self, kind: type[M]) -> M:
         """Return the next message. Raises ChannelError, TimeoutError."""
         async with asyncio.timeout(IDLE_TIMEOUT_SECONDS):
             message = await anext(self._messages)

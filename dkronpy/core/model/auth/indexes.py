@@ -7,13 +7,11 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from itertools import chain
 from operator import attrgetter, itemgetter
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from dkronpy.core.model.auth.roles import Role, compile_patterns
 from dkronpy.core.model.job import Job
 from dkronpy.util.prefix_index import PrefixIndex, prefix_of
-
-_Value = TypeVar("_Value")
 
 
 class _Field(NamedTuple):
@@ -46,22 +44,22 @@ def select_covered(role: Role, jobs: Iterable[Job]) -> Iterable[Job]:
     return jobs
 
 
-class RoleIndex(Generic[_Value]):
+class RoleIndex[Value]:
     """Keeps values under roles, and finds the values whose roles cover a job."""
 
-    def __init__(self, entries: Iterable[tuple[Role, _Value]] = ()) -> None:
-        self._entries = PrefixIndex[_Field, tuple[Role, _Value]]()
+    def __init__(self, entries: Iterable[tuple[Role, Value]] = ()) -> None:
+        self._entries = PrefixIndex[_Field, tuple[Role, Value]]()
         for role, value in entries:
             self.add(role, value)
 
-    def add(self, role: Role, value: _Value) -> None:
+    def add(self, role: Role, value: Value) -> None:
         conditions = _conditions_of(role).items()
         prefixes = ({(field, prefix_of(pattern)) for pattern in patterns} for field, patterns in conditions)
         self._entries.add((role, value), prefixes)
 
-    def find(self, name: str, job: Job | None) -> set[_Value]:
+    def find(self, name: str, job: Job | None) -> set[Value]:
         """Return the values whose roles cover the job. The arguments are those of `Role.covers`."""
-        found = set[_Value]()
+        found = set[Value]()
         for field in self._entries.fields:
             if field is _NAME:
                 text = name

@@ -302,9 +302,9 @@ def _user_refusals(role: Role, job: Job) -> Iterator[Refusal]:
             **{f"schedules.{index}.env.PWD": entry.env for index, entry in enumerate(job.schedules)},
             **{f"parameters.{index}.name": (each.name,) for index, each in enumerate(job.parameters)},
         }
-        for field, env in envs.items():
+        for name, env in envs.items():
             if "PWD" in env:
-                yield field, f"the agent enters the directory PWD as its own user: {why}"
+                yield name, f"the agent enters the directory PWD as its own user: {why}"
 
 
 def _http_refusals(config: HttpConfig, why: str) -> Iterator[Refusal]:

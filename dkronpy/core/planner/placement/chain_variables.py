@@ -71,7 +71,7 @@ def _list_values(parent: ParentRun) -> Iterator[tuple[str, str]]:
             for key, raw in msgspec.json.decode(data, type=dict[str, msgspec.Raw]).items():
                 text = bytes(raw).decode()
                 yield f"DATA_{key}", msgspec.json.decode(raw, type=str) if text.startswith('"') else text
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             continue  # Only an object has keys.
 
 

@@ -6,7 +6,6 @@ from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from operator import attrgetter
-from typing import TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -17,8 +16,6 @@ from dkronpy.core.model.records import RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import ChainContext, Execution, ParentRun, TriggerOrigin
 from dkronpy.core.schedule.parser import depends_on_job
 from dkronpy.core.values.units import TimeNs
-
-_Trigger = TypeVar("_Trigger", TriggerRecord, TriggerOrigin)
 
 
 class RenameStage(StrEnum):
@@ -95,7 +92,7 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         origin = execution.origin and self.trigger(execution.origin)
         return replace(execution, job=self.name(execution.job), origin=origin)
 
-    def trigger(self, trigger: _Trigger) -> _Trigger:
+    def trigger[Trigger: (TriggerRecord, TriggerOrigin)](self, trigger: Trigger) -> Trigger:
         if not trigger.parents and trigger.chain is None:
             return trigger
         by = trigger.by

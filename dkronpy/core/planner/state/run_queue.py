@@ -15,7 +15,7 @@ from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from math import inf
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import DEFAULT_GROUP_SLOTS
@@ -23,7 +23,6 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 PRIORITY_AGING_INTERVAL_NS = 600 * SECOND
 """A run's priority rises by one each time that it has waited this long, so that every run starts eventually."""
-_Key = TypeVar("_Key")
 
 
 class _Place(NamedTuple):
@@ -36,7 +35,7 @@ class _Place(NamedTuple):
     ages_at: TimeNs
 
 
-def _leave_line(lines: dict[_Key, list[_Place]], key: _Key, place: _Place) -> None:
+def _leave_line[Key](lines: dict[Key, list[_Place]], key: Key, place: _Place) -> None:
     line = lines[key]
     del line[bisect_left(line, place)]
     if not line:

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import Final, TypeVar
+from typing import Final
 
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import ChainContext
@@ -22,8 +22,6 @@ MAX_CHAINED_TRIGGERS: Final = 100_000
 _MAX_REFUSED_LINES: Final = 128
 """A step stops looking after this many lines that must wait. The next step continues with the others."""
 _MAX_BURST_PERIODS: Final = 20
-
-_Value = TypeVar("_Value")
 
 
 class LineKind(Enum):
@@ -177,7 +175,7 @@ class TriggerTable:
             yield heapq.heappop(self._later)[2:]
 
 
-def _pop_nested(by_job: dict[str, dict[int, _Value]], name: str, group: int) -> _Value:
+def _pop_nested[Value](by_job: dict[str, dict[int, Value]], name: str, group: int) -> Value:
     value = by_job[name].pop(group)
     if not by_job[name]:
         del by_job[name]

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate, islice, pairwise
 from math import inf
-from typing import Final, TypeVar
+from typing import Final
 
 from dkronpy.core.model.calendar import Blackout, Calendar, CalendarRecord
 from dkronpy.core.model.job import Job
@@ -31,7 +31,6 @@ from dkronpy.core.values.units import DAY, TimeNs
 
 log = logging.getLogger(__name__)
 
-_Stored = TypeVar("_Stored")
 
 # ---- Early fires, which are decided although they lie ahead of the cursor: the leader's clock was ahead, or they have
 # overtaken other fires while the cluster was behind.
@@ -259,8 +258,8 @@ def cached_blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> Spa
     return _blackout_cache(blackout_spans, blackouts, timezone, default_zone())
 
 
-def _read_stored(
-    read: Callable[[_Stored, str], tuple[TimeSpans, ...]], stored: _Stored, timezone: str, _default: Zone
+def _read_stored[Stored](
+    read: Callable[[Stored, str], tuple[TimeSpans, ...]], stored: Stored, timezone: str, _default: Zone
 ) -> SpanUnion:
     """Return what `read` does, or no spans if it fails. `_default` is only part of the caches' keys."""
     try:

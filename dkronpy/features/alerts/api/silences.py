@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import partial
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp.web import Request, Response
@@ -97,7 +97,6 @@ def describe_silences(silences: SilenceWriter, scope: AlertScope, now: TimeNs, j
 
 # ---- /v1/silences and /v1/jobs/{job}/acknowledgement.
 
-_Spec = TypeVar("_Spec", SilenceSpec, AcknowledgeSpec)
 _EXAMPLE: Final = {"jobs": ["db-*"], "for": "2h", "reason": "The database moves"}
 # Unknown fields are errors, because a silence would cover more if a misspelt condition were ignored.
 _SilenceBody = Annotated[SilenceSpec, InBody(required=True, strict=True, adjust={"": {"example": _EXAMPLE}})]
@@ -196,7 +195,7 @@ class SilenceRoutes(ContextResource, tag="notifications"):
         return respond(request, describe_silence(id, silence, self._scope(request), self._now()), status=status)
 
 
-def _drop_chosen_name(request: Request, spec: _Spec) -> _Spec:
+def _drop_chosen_name[Spec: (SilenceSpec, AcknowledgeSpec)](request: Request, spec: Spec) -> Spec:
     """Return the body without its `name` if the caller has signed in, so that nobody can pose as another user."""
     return spec if caller(request) is ANONYMOUS_CALLER else msgspec.structs.replace(spec, name="")
 

@@ -7,7 +7,7 @@ import os
 import re
 from collections.abc import AsyncIterable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 import aiohttp
@@ -140,7 +140,6 @@ def _status_advice(status: int) -> str:
 # ---- JSON APIs of chat and paging services, with retries when they limit the rate (status 429).
 
 Json = dict[str, Any]
-_Response = TypeVar("_Response")
 
 _MAX_RETRIES: Final = 2
 _MAX_RETRY_AFTER_SECONDS: Final = 10.0
@@ -157,10 +156,10 @@ async def get(url: str, service: str, *, authorization: str = "", secrets: Seque
     return await _call("GET", url, b"", service, authorization, secrets)
 
 
-def decode_response(content: bytes, type: type[_Response], service: str) -> _Response:
+def decode_response[Response](content: bytes, type: type[Response], service: str) -> Response:
     try:
         return msgspec.json.decode(content, type=type)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise DeliveryError(f"the server does not answer as {service} does: check its URL") from None
 
 

@@ -285,7 +285,7 @@ def build_empty_mail(id: str, subject: str, sender: str, receivers: Sequence[str
     try:
         mail["From"] = Address(name, addr_spec=address)
         mail["To"] = [Address(addr_spec=receiver) for receiver in receivers]
-    except (HeaderParseError, ValueError, IndexError):
+    except HeaderParseError, ValueError, IndexError:
         raise DeliveryError(f"the sender {to_single_line(sender, 100)!r} or a receiver is not a mail address") from None
     mail["Subject"] = subject
     mail["Date"] = datetime.fromtimestamp(at / SECOND, UTC)

@@ -4,19 +4,19 @@ the end of the job's output and the links are kept the longest."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
 from dkronpy.features.alerts.messages.message import MAX_PARAGRAPH_CHARS, AlertMessage, MessageSection, to_paragraph
 
-Body = TypeVar("Body")
-
 SHORTENED_NOTE: Final = "This message was shortened."
 _ELLIPSIS: Final = "…"
 
 
-def shorten_to_fit(message: AlertMessage, render: Callable[[AlertMessage], Body], fits: Callable[[Body], bool]) -> Body:
+def shorten_to_fit[Body](
+    message: AlertMessage, render: Callable[[AlertMessage], Body], fits: Callable[[Body], bool]
+) -> Body:
     """Render the longest version of a message that fits. If no version fits, render only the subject line."""
     bodies = map(render, _shorter_versions(message))
     return next(filter(fits, bodies), None) or render(replace(message, sections=(), notes=()))

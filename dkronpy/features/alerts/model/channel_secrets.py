@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from operator import attrgetter
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 import msgspec
 
 from dkronpy.core.options.processors import NOTIFIERS
 from dkronpy.features.alerts.model.channel import Channel, field_record_type
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
-
-_Record = TypeVar("_Record", bound=msgspec.Struct)
 
 SECRET_FIELDS: Final = tuple(input.path for kind in CHANNEL_KINDS.values() for input in kind.inputs if input.secret)
 """The paths of the secret fields, such as `mail.password`. Notifier plug-ins can add secret options."""
@@ -39,7 +37,7 @@ def split_secrets(channel: Channel) -> tuple[Channel, ChannelSecrets]:
     return msgspec.structs.replace(public, notifier_config=options), secrets
 
 
-def _replace_at(record: _Record, path: str, value: object) -> _Record:
+def _replace_at[Record: msgspec.Struct](record: Record, path: str, value: object) -> Record:
     field, _, rest = path.partition(".")
     if rest:
         value = _replace_at(getattr(record, field), rest, value)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
 from typing import Final
 
@@ -34,6 +33,7 @@ from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, l
 from dkronpy.features.migration.store.migrations import migrating_jobs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.resources import find_jobs_needing
+from dkronpy.util.tasks import shielded
 
 SHOWN_MINUTES: Final = 60
 SHOWN_RUNS: Final = 20
@@ -233,7 +233,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
             # All requests share these tasks, so a cancelled request must not cancel them. Awaiting a task that is done
             # raises its exception.
             if whole or task.done():
-                await asyncio.shield(task)
+                await shielded(task)
         _, outages = await self._outages.list_first(latest_first, visibility, SHOWN_OUTAGES)
         now = self._now()
         scope = AlertScope(self._context, visibility)

@@ -39,6 +39,7 @@ from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.plain_text import to_single_line
+from dkronpy.util.tasks import shielded
 
 log = logging.getLogger(__name__)
 
@@ -298,7 +299,7 @@ class PeriodRoutes(ContextResource, tag="cluster"):
         if key not in self._cache:
             self._cache[key] = now + CACHE_SECONDS, asyncio.create_task(self._summarize(period, order, visibility))
         # Other requests may await the same task, so cancelling this request must not cancel it.
-        shared = await asyncio.shield(self._cache[key][1])
+        shared = await shielded(self._cache[key][1])
         broken = [replace(one, may_run=visibility.allows(Permission.RUN, one.job)) for one in shared.broken]
         return replace(shared, broken=broken)
 

@@ -22,6 +22,7 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND, DurationNs, TimeNs
 from dkronpy.features.dashboard.api.last_day import LastDayCounters
 from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.util.tasks import shielded
 
 RESULT_STATES: Final = {
     "success": frozenset({ExecutionState.SUCCESS}),
@@ -82,7 +83,7 @@ class PeriodCounter(ContextUser):
         """Return the counts for the jobs that somebody may see, and whether all start delays are known."""
         last_day = self._last_days.get(visibility)
         jobs = visibility.names
-        await asyncio.shield(last_day.start_loading())
+        await shielded(last_day.start_loading())
         step, buckets = period.buckets()
         columns: dict[str, Any] = {name: await self._count_buckets(name, jobs, period) for name in RESULT_STATES}
         if jobs is None and (trials := frozenset(filter(is_trial, self._mirror.notable_states))):

@@ -31,7 +31,7 @@ from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.logs import FirstFailureLogger
 from dkronpy.util.plain_text import join_names
-from dkronpy.util.tasks import wait_for_event
+from dkronpy.util.tasks import shielded, wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -81,7 +81,7 @@ class OldSchedulerPoller:
         """Trigger a new poll and wait for it. Return why it is incomplete, or ""."""
         self._wake.set()
         # Several callers share the future, so cancelling one of them must not cancel it.
-        return await asyncio.shield(self._next_result)
+        return await shielded(self._next_result)
 
     async def run(self) -> None:
         """Poll until cancelled."""

@@ -95,7 +95,7 @@ class SourceMachine(NamedTuple):
                 original = str(self.to_original_path(home))
                 return next((user for user in self._read_copied_users() if user.home == original), None)
             entry = pwd.getpwuid(home.stat().st_uid)
-        except (KeyError, OSError, FormatError):  # there is no such user, or the copy doesn't say
+        except KeyError, OSError, FormatError:  # there is no such user, or the copy doesn't say
             return None
         return _to_local_user(entry) if Path(entry.pw_dir) == home else None
 
@@ -116,7 +116,7 @@ class SourceMachine(NamedTuple):
             timezone = self.resolve(self.to_local_path("/etc/timezone"))
             is_known = not self.is_copy or localtime.is_file() or timezone.is_file()
             return detect_host_zone(None, localtime, timezone) if is_known else ""
-        except (OSError, ScheduleError):  # the zone's name is unknown
+        except OSError, ScheduleError:  # the zone's name is unknown
             return ""
 
 

@@ -40,7 +40,7 @@ def parse_journal(lines: Iterable[bytes]) -> Iterator[JournalEntry]:
         try:
             fields = {name: _decode_field(value) for name, value in _ENTRY_DECODER.decode(line).items()}
             time = int(fields.get("_SOURCE_REALTIME_TIMESTAMP") or fields["__REALTIME_TIMESTAMP"])
-        except (ValueError, KeyError, msgspec.DecodeError):
+        except ValueError, KeyError, msgspec.DecodeError:
             raise ValueError(f"line {number} is not an entry from `journalctl -o json`") from None
         yield JournalEntry(time * 1000, fields)
 
@@ -53,7 +53,7 @@ def _decode_field(value: _FieldValue) -> str:
     return bytes(byte for byte in value if isinstance(byte, int)).decode(errors="replace")
 
 
-def read_journal(arguments: Sequence[str], since: TimeNs) -> Generator[JournalEntry, None, None]:
+def read_journal(arguments: Sequence[str], since: TimeNs) -> Generator[JournalEntry]:
     """Yield the entries that `journalctl` selects with these options and matches, from the second of `since` on.
     Raises JournalError. What this user may not see is left out silently: `journal_start` finds that out."""
     return _run_journalctl([f"--since=@{max(since // SECOND, 1)}", *arguments])
@@ -68,7 +68,7 @@ def journal_start(*, system: bool = True) -> TimeNs:
     raise JournalError("the journal is empty, or systemd-journald doesn't run")
 
 
-def _run_journalctl(arguments: Sequence[str]) -> Generator[JournalEntry, None, None]:
+def _run_journalctl(arguments: Sequence[str]) -> Generator[JournalEntry]:
     command = ["journalctl", "--no-pager", "--all", "--output=json", *arguments]
     with tempfile.TemporaryFile() as errors:
         try:

@@ -12,7 +12,7 @@ import tempfile
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import BinaryIO, Final, TypeVar, cast
+from typing import BinaryIO, Final, cast
 from urllib.parse import quote
 
 import msgspec
@@ -226,16 +226,15 @@ async def write_execution_message(result: ProcessorInput) -> AlertMessage:
 
 # ---- The files `dkron-processor-NAME.yml`, as in Dkron's paid edition: named entries with addresses and secrets.
 
-T = TypeVar("T")
 _FILE_THREADS: Final = DaemonThreadPool("the files of processors")
 
 
-async def read_config_entry(processor: str, name: str, kind: type[T]) -> T:
+async def read_config_entry[T](processor: str, name: str, kind: type[T]) -> T:
     """Read an entry of a processor's file. Raises DeliveryError, which quotes no value, as it may be a secret."""
     return await _FILE_THREADS.run(_read_entry, processor, name, kind)
 
 
-def _read_entry(processor: str, name: str, kind: type[T]) -> T:
+def _read_entry[T](processor: str, name: str, kind: type[T]) -> T:
     file = f"dkron-processor-{processor}"
     directories = config_directories(os.environ)
     paths = (directory / f"{file}{suffix}" for directory in directories for suffix in CONFIG_SUFFIXES)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
-from typing import Annotated, Any, Final, TypeVar, cast
+from typing import Annotated, Any, Final, cast
 
 import msgspec
 from aiohttp.web import Request
@@ -158,13 +158,12 @@ def _build_rows(before: Scenario, after: Scenario, jobs: list[ChangedRuns]) -> I
     return items
 
 
-_Row = TypeVar("_Row", WhatIfJobSchema, WhatIfDependentSchema)
-
-
-def _split_off_shadows(rows: Iterable[_Row], forecast: ScenarioComparison) -> tuple[list[_Row], list[_Row]]:
+def _split_off_shadows[Row: (WhatIfJobSchema, WhatIfDependentSchema)](
+    rows: Iterable[Row], forecast: ScenarioComparison
+) -> tuple[list[Row], list[Row]]:
     """Return the rows of the jobs that run, and those of shadows."""
-    running: list[_Row] = []
-    shadows: list[_Row] = []
+    running: list[Row] = []
+    shadows: list[Row] = []
     for row in rows:
         (shadows if forecast.stays_shadow(row.name) else running).append(row)
     return running, shadows

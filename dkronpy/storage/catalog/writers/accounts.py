@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import secrets
 from collections.abc import Callable, Collection, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -33,13 +33,12 @@ from dkronpy.util.plain_text import join_names
 
 # ---- Notes when records were last used, and from where, without a write for each use.
 
-CredentialT = TypeVar("CredentialT", TokenRecord, WebSession)
 
 MIN_USE_INTERVAL_NS: Final = 5 * MINUTE
 """After a record's last use was stored, no further use is stored for this long."""
 
 
-class LastUseTracker(Writer, Generic[CredentialT]):
+class LastUseTracker[CredentialT: (TokenRecord, WebSession)](Writer):
     """Collects the uses of tokens or sessions in memory. `Catalog.run` calls `flush` periodically."""
 
     def __init__(self, store: Store, mirror: Mirror, now: Now, kind: RecordKind[str, CredentialT]) -> None:
@@ -65,7 +64,9 @@ class LastUseTracker(Writer, Generic[CredentialT]):
                 del self._pending[id]
 
 
-def _with_use(at: TimeNs, address: str, record: CredentialT | None) -> CredentialT | None:
+def _with_use[CredentialT: (TokenRecord, WebSession)](
+    at: TimeNs, address: str, record: CredentialT | None
+) -> CredentialT | None:
     """Return the record with this use, unless the record was used or created later."""
     if record is None or at <= max(record.used, record.since):
         return record

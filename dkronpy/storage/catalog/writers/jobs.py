@@ -294,7 +294,7 @@ class JobRecordWriter(Writer):
             while name not in refusals and (current := self._find_unchanged(name, since)) is not None:
                 try:
                     await self.delete(name, by=_EPHEMERAL_AUTHOR, expect=current.revision)
-                except (writing.EditConflictError, writing.JobNotFoundError):
+                except writing.EditConflictError, writing.JobNotFoundError:
                     continue
                 except writing.JobError as error:
                     refusals[name] = error

@@ -7,7 +7,7 @@ import functools
 import os
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, Final, Protocol, TypeVar, cast
+from typing import Any, Final, Protocol, cast
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -108,14 +108,11 @@ class EncryptedRecord(Protocol):
     def sealed(self) -> str: ...
 
 
-_Record = TypeVar("_Record", bound=EncryptedRecord)
-
-
 class UnusableRecordError(Exception):
     """The record doesn't exist, or its secrets can't be read. The message says what to do."""
 
 
-class EncryptedRecords(NamedRecords[_Record]):
+class EncryptedRecords[Record: EncryptedRecord](NamedRecords[Record]):
     """Writes records with secrets that the servers can read, but users can't."""
 
     secret_name_format = "{}"
@@ -134,7 +131,7 @@ class EncryptedRecords(NamedRecords[_Record]):
     def _on_changes(self, changes: Sequence[RecordChange]) -> None:
         self._unverified.update(self._kind.id(change.name, change.key) for change in changes)
 
-    def _find_outdated(self) -> dict[str, _Record]:
+    def _find_outdated(self) -> dict[str, Record]:
         """Return the records that the primary key can't decrypt, sorted by name. Every health check asks for them, so
         the other records are not decrypted again until they or the key change."""
         table = self._mirror.table(self._kind)
@@ -146,7 +143,7 @@ class EncryptedRecords(NamedRecords[_Record]):
         self._unverified = set(outdated)
         return outdated
 
-    def _is_outdated(self, name: str, record: _Record) -> bool:
+    def _is_outdated(self, name: str, record: Record) -> bool:
         return bool(record.sealed) and not self._cipher.is_current(self.secret_name_format.format(name), record.sealed)
 
     def _encrypt(self, name: str, secret: bytes) -> str:
@@ -155,7 +152,7 @@ class EncryptedRecords(NamedRecords[_Record]):
     def _decrypt(self, name: str, ciphertext: str) -> bytes:
         return self._cipher.decrypt(self.secret_name_format.format(name), ciphertext)
 
-    def _is_private(self, name: str, record: _Record) -> bool:
+    def _is_private(self, name: str, record: Record) -> bool:
         return self._cipher.is_private(self.secret_name_format.format(name), record.sealed)
 
     def describe_unshared(self) -> list[str]:
@@ -171,7 +168,7 @@ class EncryptedRecords(NamedRecords[_Record]):
         """Encrypt all secrets with the primary key, so that older keys can be removed. With `only_private`, do that
         only for secrets that no other server can read."""
 
-        def with_primary_key(name: str, old: _Record | None) -> _Record | None:
+        def with_primary_key(name: str, old: Record | None) -> Record | None:
             if old is None or not self._is_outdated(name, old) or (only_private and not self._is_private(name, old)):
                 return old
             try:

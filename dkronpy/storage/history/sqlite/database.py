@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -25,7 +25,6 @@ from dkronpy.storage.history.sqlite.writing_process import WritingProcess
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 _READER_THREADS = 3
 _MAX_REQUESTS_PER_TRANSACTION = 256
@@ -43,7 +42,7 @@ class _WriterRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class FrozenFile(Generic[T]):
+class FrozenFile[T]:
     """A database file that doesn't change while it is copied. `state` is the result of the caller's query at that
     moment. `read(offset, length)` returns bytes of the file, and raises HistoryError."""
 
@@ -82,7 +81,7 @@ class SqliteDatabase:
             self.is_open = False
             await asyncio.to_thread(self._stop)
 
-    async def write(self, work: Callable[[sqlite3.Connection], T], *, is_portable: bool = False) -> T:
+    async def write[T](self, work: Callable[[sqlite3.Connection], T], *, is_portable: bool = False) -> T:
         """Do `work` in a transaction, and return its result once it is durable. If another request in the transaction
         fails, `work` is called again. It is done even if the caller is cancelled. Raises HistoryError, and whatever
         `work` raises.
@@ -94,7 +93,7 @@ class SqliteDatabase:
         self._requests.put(_WriterRequest(work, is_portable, future))
         return await future
 
-    async def read(self, work: Callable[[sqlite3.Connection], T]) -> T:
+    async def read[T](self, work: Callable[[sqlite3.Connection], T]) -> T:
         """Return the result of `work` on a snapshot of the database. Raises HistoryError and what `work` raises."""
         self._check_open()
         return await self._loop.run_in_executor(self._pool, self._read_snapshot, work)
@@ -114,7 +113,7 @@ class SqliteDatabase:
             raise HistoryDamagedError(fault, "restart the agent")
 
     @asynccontextmanager
-    async def freeze(self, query: Callable[[sqlite3.Connection], T]) -> AsyncGenerator[FrozenFile[T]]:
+    async def freeze[T](self, query: Callable[[sqlite3.Connection], T]) -> AsyncGenerator[FrozenFile[T]]:
         """Keep the main file complete and unchanged, so that it can be copied. Writes continue into the write-ahead
         log. `query` reads from the frozen database. Raises HistoryError, also if the file is already frozen."""
         self._check_open()
@@ -202,7 +201,7 @@ class SqliteDatabase:
             os.close(self._descriptor)
             self._descriptor = None
 
-    def _read_snapshot(self, work: Callable[[sqlite3.Connection], T]) -> T:
+    def _read_snapshot[T](self, work: Callable[[sqlite3.Connection], T]) -> T:
         connection = self._readers.get_nowait()  # there is one for each thread
         try:
             connection.execute("BEGIN")
@@ -241,7 +240,7 @@ class SqliteDatabase:
         return batch
 
 
-def inspect(path: Path, query: Callable[[sqlite3.Connection], T], *, every_page: bool) -> T:
+def inspect[T](path: Path, query: Callable[[sqlite3.Connection], T], *, every_page: bool) -> T:
     """Return what `query` reads from a file that nobody has open. With `every_page`, check the whole file for damage
     first. This function blocks. Raises HistoryError."""
     try:

@@ -18,7 +18,7 @@ from dkronpy.storage.history.sql.indexed_tables import IndexedTables
 from dkronpy.storage.history.sql.statements import Columns, Parameters, RowByRowConnection, Rows
 from dkronpy.storage.history.sqlite.database import SqliteDatabase
 from dkronpy.storage.history.sqlite.schema import CLEAR_OLD_WRITER_SQL
-from dkronpy.storage.history.tables import DayChange, T, Work
+from dkronpy.storage.history.tables import DayChange, Work
 from dkronpy.storage.history.text import Needle
 
 # ---- The history's SQL in SQLite's dialect.
@@ -93,13 +93,13 @@ class SqliteHistory(DatabaseHistory):
         """Finish the accepted writes, then close the file."""
         await self._database.close()
 
-    async def _read(self, work: Work[T]) -> T:
+    async def _read[T](self, work: Work[T]) -> T:
         return await self._database.read(on_connection(work))
 
-    async def _write(self, work: Work[T]) -> T:
+    async def _write[T](self, work: Work[T]) -> T:
         return await self._database.write(on_connection(work), is_portable=True)
 
-    async def _read_for_pruning(self, work: Work[T]) -> T:
+    async def _read_for_pruning[T](self, work: Work[T]) -> T:
         return await self._write(work)  # A reading thread would always use the server's own process.
 
 
@@ -107,12 +107,12 @@ def create(options: HistoryOptions) -> History:
     return SqliteHistory(Path(options.url.removeprefix("sqlite:")), output_limit=options.output_limit)
 
 
-def on_connection(work: Work[T]) -> Callable[[sqlite3.Connection], T]:
+def on_connection[T](work: Work[T]) -> Callable[[sqlite3.Connection], T]:
     """Return `work` as a plain function for `SqliteDatabase`."""
     return partial(_run_without_loop, work)
 
 
-def _run_without_loop(work: Work[T], connection: sqlite3.Connection) -> T:
+def _run_without_loop[T](work: Work[T], connection: sqlite3.Connection) -> T:
     """Do work that never suspends, and return its result. It needs no event loop.
 
     All histories share the same code, written with `await`: database servers answer later, SQLite immediately."""

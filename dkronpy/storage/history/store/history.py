@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Collection, Generator, Mapping,
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -158,7 +158,6 @@ async def _flush_and_summarize(writer: StoreHistoryWriter, by_job: Mapping[str, 
 
 # ---- The history itself. It needs no separate database, but keeps less.
 
-T = TypeVar("T")
 
 MAX_RUNS_PER_JOB = 100
 """This limit for each job also applies to its skipped or missed fires. It is low because the store has little room."""
@@ -362,11 +361,11 @@ class StoreHistory(History):
         tries = itertools.count()
         await self._run_with_writer(lambda writer: writer.write(executions, chunks, read_first=next(tries) > 0))
 
-    async def _enqueue(self, work: Callable[[StoreHistoryWriter], Awaitable[T]]) -> T:
+    async def _enqueue[T](self, work: Callable[[StoreHistoryWriter], Awaitable[T]]) -> T:
         """Do work after all work that was accepted earlier."""
         return await self._write_queue.run(lambda: self._run_with_writer(work))
 
-    async def _run_with_writer(self, work: Callable[[StoreHistoryWriter], Awaitable[T]]) -> T:
+    async def _run_with_writer[T](self, work: Callable[[StoreHistoryWriter], Awaitable[T]]) -> T:
         """Do work, and repeat it if another server writes at the same time."""
         with _translate_store_errors():
             for _ in range(_MAX_WRITE_ATTEMPTS):

@@ -56,7 +56,7 @@ class TableLog:
                 return newer
         return ()
 
-    async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit], None]:
+    async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit]]:
         clock = asyncio.get_running_loop().time
         next_transaction = max(transaction_number(revision), 1)
         delay = MIN_POLL_INTERVAL_SECONDS

@@ -20,7 +20,6 @@ from copy import copy
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from typing import TypeVar
 
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Guard, Operation, Page, Put, Store, StoreEntry, StoreEvent, StoreOptions
@@ -30,7 +29,6 @@ from dkronpy.util.disk_space import is_low_on_space
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 MAX_BATCH_COMMITS = 256
 """Once a transaction has this many commits, further commits wait for the next transaction."""
@@ -321,7 +319,7 @@ def _build_revisions_sql(keys: int) -> str:
     return _REVISIONS_SQL.format(",".join([f"({index},?)" for index in range(keys)]))
 
 
-def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
+def _chunks[T](items: Sequence[T]) -> Iterator[Sequence[T]]:
     """Split the rows among statements. All but the last have a multiple of `_ROW_COUNT_STEP` rows, so there are few
     different statements, and the connection keeps all of them prepared."""
     whole = len(items) - len(items) % _ROW_COUNT_STEP

@@ -12,7 +12,6 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequen
 from contextlib import AsyncExitStack, aclosing, suppress
 from functools import partial
 from os.path import commonprefix
-from typing import TypeVar
 
 from aetcd import rpc
 
@@ -34,8 +33,6 @@ from dkronpy.util.time_slices import cooperatively
 
 log = logging.getLogger(__name__)
 
-
-T = TypeVar("T", rpc.RangeResponse, rpc.TxnResponse)
 
 MAX_TRANSACTION_OPERATIONS = 128
 """The number of operations that etcd allows in a transaction, unless its --max-txn-ops is lower."""
@@ -143,7 +140,7 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
         request = _build_transaction(guards, operations)
         return await self._commits.run(self._transact(self._require_open(), guards, operations, request))
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent]]:
         endpoints = self._require_open()
         watch = WatchProgress(prefix, revision)
         retry = WatchRetry(self._access.resume_timeout, watch.closing)
@@ -168,7 +165,9 @@ class EtcdStore(SharedStore[EtcdEndpoints]):
     async def _read_range(self, endpoints: EtcdEndpoints, request: rpc.RangeRequest) -> rpc.RangeResponse:
         return await self._read(endpoints, lambda connection: connection.read_range(request))
 
-    async def _read(self, endpoints: EtcdEndpoints, call: Callable[[EtcdConnection], Awaitable[T]]) -> T:
+    async def _read[T: (rpc.RangeResponse, rpc.TxnResponse)](
+        self, endpoints: EtcdEndpoints, call: Callable[[EtcdConnection], Awaitable[T]]
+    ) -> T:
         """Make a call that changes nothing. Raises StoreUnavailableError."""
         reason = ""
         for _ in range(2):

@@ -84,7 +84,7 @@ class _BacklogCheck:
 
 async def stream_changes(
     endpoints: EtcdEndpoints, watch: WatchProgress, seconds: float
-) -> AsyncGenerator[list[StoreEvent], None]:
+) -> AsyncGenerator[list[StoreEvent]]:
     """Yield the changes after `watch.position`. The first list is empty and confirms that etcd has started the watch
     within `seconds`. The stream ends if the watch should start again. Raises CompactedError, and StoreUnavailableError
     when the connection breaks."""

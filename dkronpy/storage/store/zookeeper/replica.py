@@ -19,7 +19,7 @@ from dkronpy.storage.store.contract import CompactedError, Page, StoreEntry, Sto
 from dkronpy.storage.store.watches import Commit
 from dkronpy.storage.store.zookeeper import tree
 from dkronpy.storage.store.zookeeper.session import ZooKeeperSession
-from dkronpy.util.tasks import cancel_and_wait
+from dkronpy.util.tasks import cancel_and_wait, shielded
 
 log = logging.getLogger(__name__)
 
@@ -80,7 +80,7 @@ class ZooKeeperReplica:
             self._next_update = asyncio.create_task(self._update_after(self._updating))
             # This retrieves the exception, which asyncio would log if no caller is waiting any more.
             self._next_update.add_done_callback(lambda done: done.cancelled() or done.exception())
-        await asyncio.shield(self._next_update)
+        await shielded(self._next_update)
 
     async def load_revisions(self, keys: Sequence[str]) -> None:
         """Read the revisions of keys that the index does not know."""

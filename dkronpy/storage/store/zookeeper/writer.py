@@ -34,7 +34,7 @@ from dkronpy.storage.store.contract import (
 from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
 from dkronpy.storage.store.zookeeper.session import RequestLostError, ZooKeeperSession
 from dkronpy.storage.store.zookeeper.tree import TURN_PATH, DraftResult, KeyIndex, LogBatch, TransactionDraft
-from dkronpy.util.tasks import cancel_and_wait, wait_for_event
+from dkronpy.util.tasks import cancel_and_wait, shielded, wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -179,7 +179,7 @@ class ZooKeeperWriter:
         commit.future.add_done_callback(on_done)
         if self._writing is None:
             self._writing = asyncio.create_task(self._write())
-        return await asyncio.shield(commit.future)
+        return await shielded(commit.future)
 
     async def close(self) -> None:
         """Finish the accepted commits."""

@@ -159,7 +159,7 @@ def test_servers_come_back_at_other_addresses(net: Network, cluster: Cluster) ->
     def direct(server: ClusterNode) -> bool:
         try:
             environment = Path(f"/proc/{server.etcd_pid}/environ").read_bytes()
-        except (FileNotFoundError, ProcessLookupError):  # the agent is restarting its etcd
+        except FileNotFoundError, ProcessLookupError:  # the agent is restarting its etcd
             return False
         return bool(environment) and b"HTTPS_PROXY=http" not in environment
 

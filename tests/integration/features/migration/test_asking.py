@@ -105,7 +105,7 @@ def subject(
 def has_ended(pid_file: Path) -> bool:
     try:
         return ") Z " in Path(f"/proc/{int(pid_file.read_text())}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return True
 
 

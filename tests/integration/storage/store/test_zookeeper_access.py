@@ -86,7 +86,7 @@ async def answering(*answers: bytes, last: bytes = b"") -> AsyncGenerator[str]:
                     answer = packet[:4] + last if last else b""
                 if answer:
                     writer.write(struct.pack("!i", len(answer)) + answer)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             pass
         finally:
             writer.close()

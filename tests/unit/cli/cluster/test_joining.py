@@ -19,6 +19,7 @@ LINE = "DKRON_ENCRYPT=a2V5 dkron agent --retry-join '[fd00::1]:8946'\n"
 JOIN = {"command": COMMAND, "same_machine": False, "notes": ["Copy /etc/tokens."]}
 JOBS = [{"name": "backup", "obstacle": ""}]
 CHOSEN = {"jobs": ["backup"], "unchanged": [], "more": False}
+PIPX = "pipx run --python=python3.14"
 
 
 @pytest.fixture(autouse=True)
@@ -103,8 +104,8 @@ def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.mark.parametrize(
     ("origin", "prefix"),
     [
-        ("file:///root/dkronpy-1%2Bx.whl", "pipx run --spec './dkronpy-1+x.whl[a]' "),
-        ("https://example.com/dkronpy-1.whl", "pipx run --spec 'dkronpy[a] @ https://example.com/dkronpy-1.whl' "),
+        ("file:///root/dkronpy-1%2Bx.whl", f"{PIPX} --spec './dkronpy-1+x.whl[a]' "),
+        ("https://example.com/dkronpy-1.whl", f"{PIPX} --spec 'dkronpy[a] @ https://example.com/dkronpy-1.whl' "),
         ("file:///checkout", ""),
     ],
 )

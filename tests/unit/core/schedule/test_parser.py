@@ -153,7 +153,7 @@ def test_nothing_fires_beyond_64_bits():
         ("@at", "2026-12-24T18:00:00Z"),
         ("@at tomorrow", "2026-12-24T18:00:00Z"),
         ("@at 2027-01-01T00:00:00", "lacks the offset of"),
-        ("@at 2027-02-30T00:00:00Z", "day is out of range"),
+        ("@at 2027-02-30T00:00:00Z", "day 30 must be in range"),
         ("@at 1969-12-31T23:59:59Z", "1970"),
         ("@at 2263-01-01T00:00:00Z", "2262"),
         ("@after 2027-01-01T00:00:00Z", "write @after 2027-01-01T00:00:00Z <PT2H"),

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import count
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -29,14 +29,13 @@ START = parse_rfc3339("2027-03-22T00:00:00Z")
 """A Monday. Europe's clocks change on the Sunday after it."""
 NODES = [Member(name, "192.0.2.1", 8946, {"node": name, "role": "app"}) for name in ("app1", "app2")]
 NOTHING = Exclusions()
-T = TypeVar("T")
 
 
 def job(schedule: str, name: str = "a", **fields: Any) -> Job:
     return parse_job({"name": name, "schedule": schedule, "timezone": "UTC", "executor": "shell", **fields})
 
 
-def done(work: IncrementalWork[T]) -> T:
+def done[T](work: IncrementalWork[T]) -> T:
     try:
         while True:
             next(work)

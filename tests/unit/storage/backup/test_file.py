@@ -195,7 +195,7 @@ def test_unreadable_and_unwritable_files(tmp_path: Path) -> None:
 
 
 def test_an_abandoned_backup_leaves_nothing_open(tmp_path: Path) -> None:
-    """From Python 3.13 on, the garbage collector would print the traceback of a write to the closed file."""
+    """The garbage collector would print the traceback of a write to the closed file."""
     with BackupWriter(tmp_path / "backup") as writer:
         writer.write(BackupValue("key", b"value"))
     assert writer._file.closed

@@ -10,7 +10,7 @@ import logging
 from collections.abc import Callable
 from functools import partial
 from importlib.util import find_spec
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from dkronpy.cluster.config import Settings
 from dkronpy.features.alerts.messages.http import DeliveryError, quote_response
@@ -23,8 +23,6 @@ from dkronpy.features.alerts.messages.transports.opsgenie import OpsgenieApi
 from dkronpy.features.alerts.messages.transports.pagerduty import PagerDutyApi
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.util.threads import DaemonThreadPool
-
-_Result = TypeVar("_Result")
 
 _APPRISE_LOG: Final = logging.getLogger("apprise")
 _APPRISE_LOG.addHandler(logging.NullHandler())
@@ -58,7 +56,7 @@ class AppriseTransport(IncidentTransport, kind="apprise"):
 # ---- Calls Apprise, which blocks.
 
 
-async def _in_thread(url: str, work: Callable[[], _Result]) -> _Result:
+async def _in_thread[Result](url: str, work: Callable[[], Result]) -> Result:
     """Run a blocking call in a thread, and return its result. Raises DeliveryError if it takes too long."""
     try:
         async with asyncio.timeout(DELIVERY_TIMEOUT_SECONDS):

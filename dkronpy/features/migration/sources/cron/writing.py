@@ -100,7 +100,7 @@ class UserCrontab:
     def read(self) -> str:
         try:
             pwd.getpwnam(self.user)
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return ""
         try:  # if possible without `crontab`, which logs each call and escapes some characters
             files = [file for spool in SPOOL_DIRS if (file := path_under(self.root, spool) / self.user).is_file()]
@@ -158,7 +158,7 @@ def path_under(root: Path, path: Path | str) -> Path:
 
 
 @contextmanager
-def lock_crontab(crontab: AnyCrontab) -> Generator[int, None, None]:
+def lock_crontab(crontab: AnyCrontab) -> Generator[int]:
     """Lock a crontab against other cutovers, and yield the descriptor. Raises CrontabError and CrontabBusyError."""
     try:
         lock = os.open(crontab.lock_path(), os.O_RDONLY)

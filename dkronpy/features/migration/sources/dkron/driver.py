@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Final
 
 from dkronpy.client.values import ClientError, Refused, Unreachable, Untrusted
 from dkronpy.core.values.units import SECOND
@@ -24,8 +24,6 @@ _STORE_LAG_NS: Final = 2 * SECOND
 _MAX_START_DELAY_NS: Final = 60 * SECOND
 """How late dkronpy may start a run without recording it as waiting. This margin also covers the time that a user needs
 to save the executions of all jobs in a file."""
-
-_Result = TypeVar("_Result")
 
 
 class DkronDriver(SchedulerDriver):
@@ -67,13 +65,13 @@ class DkronDriver(SchedulerDriver):
         )
 
 
-def _by_cluster(
+def _by_cluster[Result](
     subjects: Sequence[MigratingJob],
-    operation: Callable[[OldClusterClient, Sequence[MigratingJob]], list[_Result]],
-    on_failure: Callable[[str, str, bool], _Result],
-) -> list[_Result]:
+    operation: Callable[[OldClusterClient, Sequence[MigratingJob]], list[Result]],
+    on_failure: Callable[[str, str, bool], Result],
+) -> list[Result]:
     """Call `operation` for each cluster. `on_failure` gets a job's name, the reason, and whether it is permanent."""
-    results: dict[str, _Result] = {}
+    results: dict[str, Result] = {}
     for url in dict.fromkeys(subject.counterpart.place for subject in subjects):
         group = [subject for subject in subjects if subject.counterpart.place == url]
         try:

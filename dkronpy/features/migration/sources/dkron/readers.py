@@ -97,7 +97,7 @@ def parse_json(data: bytes, path: str = "") -> object:
         text = decode_text(data)
         try:
             return msgspec.json.decode(text)
-        except (msgspec.DecodeError, RecursionError):  # find out where and why
+        except msgspec.DecodeError, RecursionError:  # find out where and why
             documents = parse_documents(text, ".json")
     except ValueError as error:
         kind = "" if data.lstrip()[:1] in (b"[", b"{") else kind_of_bytes(data[:MAX_HEADER_BYTES], path)

@@ -55,14 +55,9 @@ def read_rows(
 
 def _iterate_sync(batches: AsyncGenerator[Sequence[Row]]) -> Generator[Row]:
     """Yield the rows of an asynchronous generator, which only runs when the next batch is needed."""
-
-    async def next_batch() -> Sequence[Row] | None:
-        # Python 3.11 raises SystemError if the default is a tuple.
-        return await anext(batches, None)
-
     with asyncio.Runner() as runner:
         try:
-            while batch := runner.run(next_batch()):
+            while batch := runner.run(anext(batches, ())):
                 yield from batch
         finally:
             runner.run(batches.aclose())
@@ -221,12 +216,16 @@ class DsariRunIndex:
     def __init__(self, rows: Iterable[Row]) -> None:
         """Read the rows with the `RUN_COLUMNS`. Raises ValueError for a time that does not exist in their time zone."""
         self._database = sqlite3.connect("", isolation_level=None)  # a file that is deleted on closing
-        self._database.execute(_CREATE_SQL)
-        self._database.execute("BEGIN")
         placeholders = ", ".join("?" * (len(RUN_COLUMNS)))
-        self._database.executemany(f"INSERT INTO runs VALUES ({placeholders})", _convert_rows(rows))
-        self._database.execute("CREATE INDEX ended ON runs (job, finished, id)")
-        self._database.execute("COMMIT")
+        try:
+            self._database.execute(_CREATE_SQL)
+            self._database.execute("BEGIN")
+            self._database.executemany(f"INSERT INTO runs VALUES ({placeholders})", _convert_rows(rows))
+            self._database.execute("CREATE INDEX ended ON runs (job, finished, id)")
+            self._database.execute("COMMIT")
+        except BaseException:
+            self._database.close()
+            raise
         self.jobs: dict[str, RunCount] = {job: RunCount(*counts) for job, *counts in self._database.execute(_COUNT_SQL)}
 
     def __enter__(self) -> Self:

@@ -14,7 +14,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from http import HTTPStatus
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -44,8 +44,6 @@ _FIXES_BY_STATUS: Final = {
     403: "give the agent the role in deploy/kubernetes/cronjobs.yaml",
 }
 _EXPECTED_ERRORS: Final = (KubernetesError, KubernetesAccessError, OSError, ValueError, msgspec.DecodeError)
-
-_Result = TypeVar("_Result")
 
 
 class KubernetesDriver(SchedulerDriver):
@@ -83,11 +81,11 @@ DRIVER: Final = KubernetesDriver()
 # ---- Asks the API server.
 
 
-async def _run_all(
+async def _run_all[Result](
     subjects: Sequence[MigratingJob],
-    step: Callable[[CronJobsApi, MigratingJob], Awaitable[_Result]],
-    on_error: Callable[[str, Exception], _Result],
-) -> list[_Result]:
+    step: Callable[[CronJobsApi, MigratingJob], Awaitable[Result]],
+    on_error: Callable[[str, Exception], Result],
+) -> list[Result]:
     """Run `step` for each subject concurrently. If it fails, the result is `on_error(job name, error)`."""
     kubeconfig = os.environ.get("KUBECONFIG", "").partition(os.pathsep)[0]
     try:
@@ -98,7 +96,7 @@ async def _run_all(
     deadline = asyncio.get_running_loop().time() + _CALL_TIMEOUT_SECONDS
     slots = asyncio.Semaphore(_MAX_CONCURRENT_CRON_JOBS)
 
-    async def run_step(api: CronJobsApi, subject: MigratingJob) -> _Result:
+    async def run_step(api: CronJobsApi, subject: MigratingJob) -> Result:
         try:
             async with asyncio.timeout_at(deadline), slots:
                 return await step(api, subject)

@@ -84,7 +84,7 @@ def _read_definition(counterpart: Counterpart) -> dict[str, Fingerprint]:
         timer = ServiceManager(counterpart.user).read_timer(counterpart.name)
         folder = Path(f"~{counterpart.user}/.config/systemd/user") if counterpart.user else SYSTEM_UNIT_DIRS[0]
         (job,) = read_timers([folder.expanduser() / counterpart.name], "", time.time_ns())  # searches the other folders
-    except (SystemctlError, OSError):
+    except SystemctlError, OSError:
         return {}
     parts: Fingerprint = {} if job.counterpart is None else job.counterpart.definition
     if job.problem and timer.is_active:  # the files could be imported, so they have changed

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from dkronpy.core.values.units import SECOND, DurationNs
 from dkronpy.features.migration.importer.lines import check_text
@@ -19,7 +19,6 @@ INTERVAL_SETTINGS: Final = ("OnUnitActiveSec", "OnUnitInactiveSec")
 TRIGGER_SETTINGS: Final = ("OnCalendar", *STARTUP_SETTINGS, *INTERVAL_SETTINGS)
 """The settings that say when a timer fires. An empty one clears them all."""
 WHITE_SPACE: Final = " \t\n\r"
-_Value = TypeVar("_Value")
 
 
 class UnitError(ValueError):
@@ -33,7 +32,7 @@ class UnitSetting(NamedTuple):
     text: str
     location: str
 
-    def read(self, parse: Callable[[str], _Value]) -> _Value:
+    def read[Value](self, parse: Callable[[str], Value]) -> Value:
         """Return the parsed value. Raises UnitError, which names the place, if `parse` raises ValueError."""
         try:
             return parse(self.text)

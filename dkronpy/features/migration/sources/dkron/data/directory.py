@@ -165,7 +165,7 @@ def _list_snapshots(folder: Path) -> list[tuple[int, Path]]:
     """Return the finished snapshots with their indexes, newest first. Raises OSError."""
     try:
         descriptor = _open_without_atime(folder / "snapshots", os.O_RDONLY | os.O_DIRECTORY)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
     try:
         names = [match for name in os.listdir(descriptor) if (match := _SNAPSHOT_NAME_PATTERN.fullmatch(name))]

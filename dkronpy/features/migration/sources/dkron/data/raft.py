@@ -109,7 +109,7 @@ class SnapshotMeta(msgspec.Struct, rename="pascal"):
         try:
             crc = base64.b64decode(self.crc)
             checker.decompress(bytes(4 - size % 4) + crc[::-1])  # the end of the block, padded
-        except (lzma.LZMAError, ValueError):
+        except lzma.LZMAError, ValueError:
             return False
         return len(crc) == 8
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache, partial
 from types import UnionType
-from typing import Annotated, Any, Final, TypeVar, get_args, get_origin
+from typing import Annotated, Any, Final, get_args, get_origin
 
 import msgspec
 
@@ -211,10 +211,7 @@ class DkronExecution(msgspec.Struct):
         }
 
 
-_Record = TypeVar("_Record", DkronJob, DkronExecution)
-
-
-def decode_record(value: bytes, kind: type[_Record]) -> _Record:
+def decode_record[Record: (DkronJob, DkronExecution)](value: bytes, kind: type[Record]) -> Record:
     """Read a job or an execution from protobuf or JSON. Raises ValueError."""
     try:
         if value.startswith(b"{"):  # as protobuf, this would begin a group, which Dkron's messages don't have

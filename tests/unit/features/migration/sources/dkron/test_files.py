@@ -62,7 +62,7 @@ def test_json_as_other_programs_write_it(tmp_path: Path, encoding: str, runs: st
         (b"", "it is empty"),
         (b" \n", "it is empty"),
         (b"[", "line 1, column 2: "),
-        (b'[{"name": "a"},]', r"line 1, column 16: .*comma"),
+        (b'[{"name": "a"},]', r"line 1, column 15: .*comma"),
         (b'[\n"\xff"]', "line 2 .*UTF-8"),
         (b"[" * 100_000, ".*nested.*100"),
         (b"{}", "jobs: must be a list"),
