@@ -1,10 +1,10 @@
 // check-javascript FILE...: runs ESLint's recommended rules and TypeScript's strict checks, which read types from JSDoc.
 // The files must be below the current folder. Those of the tests run in Node.js and are only linted.
+import { spawnSync } from 'node:child_process';
 import process from 'node:process';
 import js from '@eslint/js';
 import { ESLint } from 'eslint';
 import globals from 'globals';
-import ts from 'typescript';
 
 async function lint(files) {
   const eslint = new ESLint({
@@ -20,20 +20,17 @@ async function lint(files) {
 }
 
 function checkTypes(files) {
-  const options = {
-    allowJs: true,
-    checkJs: true,
-    strict: true,
-    noEmit: true,
-    target: ts.ScriptTarget.ES2023,
-    module: ts.ModuleKind.Preserve,
-    types: [],
+  if (!files.length) return '';
+  const tsc = `${import.meta.dirname}/node_modules/typescript/bin/tsc`;
+  const options = '--ignoreConfig --allowJs --checkJs --strict --noEmit --target es2023 --module preserve --pretty false';
+  const done = spawnSync(process.execPath, [tsc, ...options.split(' '), ...files], { encoding: 'utf8', maxBuffer: 2 ** 28 });
+  if (done.status !== 0 && !done.stdout) throw new Error(`tsc has failed: ${done.error ?? done.stderr}`);
+  // tsc also reports on the older files that these import. The further lines of a diagnostic are indented.
+  const isAboutOtherFile = (diagnostic) => {
+    const file = /^(.+?)\(\d+,\d+\): /.exec(diagnostic)?.[1];
+    return file !== undefined && !files.includes(file);
   };
-  const host = ts.createCompilerHost(options);
-  const program = ts.createProgram(files, options, host);
-  // The `tsc` command would also report on the older files that these import.
-  const diagnostics = files.flatMap((file) => ts.getPreEmitDiagnostics(program, program.getSourceFile(file)));
-  return ts.formatDiagnostics(diagnostics, host);
+  return done.stdout.split(/^(?=\S)/m).filter((diagnostic) => !isAboutOtherFile(diagnostic)).join('');
 }
 
 const files = process.argv.slice(2);

@@ -19,5 +19,6 @@ function element(type, props, ...children) {
   return h(type, props, ...children);
 }
 
-/** Create elements from a template. Values in it become text or components, never HTML. */
+/** Create elements from a template. Values in it become text or components, never HTML.
+ * @type {(strings: TemplateStringsArray, ...values: unknown[]) => any} */
 export const html = htm.bind(element);
