@@ -42,7 +42,7 @@ def server(monkeypatch, tmp_path):
 def with_tokens(server, monkeypatch):
     """Make the library take the server for Google's, which requires a token."""
     server.needs_token = True
-    monkeypatch.setattr(publisher_client, "init_api_root", lambda _: (False, f"http://{server.host}/v1"))
+    monkeypatch.setattr(publisher_client, "init_api_root", lambda *_: (False, f"http://{server.host}/v1"))
     return server
 
 
@@ -119,7 +119,7 @@ async def test_credentials_of_the_node(with_tokens, run, key, monkeypatch, tmp_p
 
 async def test_a_node_behind_a_proxy(with_tokens, run, key, monkeypatch, closed_port):
     """The server is the proxy. Pub/Sub itself can't be reached."""
-    monkeypatch.setattr(publisher_client, "init_api_root", lambda _: (False, f"http://pubsub.test:{closed_port}/v1"))
+    monkeypatch.setattr(publisher_client, "init_api_root", lambda *_: (False, f"http://pubsub.test:{closed_port}/v1"))
     monkeypatch.delenv("PUBSUB_EMULATOR_HOST")
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.setenv("http_proxy", f"http://{with_tokens.host}")

@@ -190,7 +190,7 @@ async def test_bodies_as_windows_saves_them(api: TestClient, encoding: str) -> N
 
 async def test_says_how_to_fix_a_body(api: TestClient) -> None:
     response = await api.post("/v1/jobs", data='{"name": "a",}')
-    assert (await response.json())["detail"] == Mentions("not JSON … line 1, column 14 … comma")
+    assert (await response.json())["detail"] == Mentions("not JSON … line 1, column 13 … comma")
 
 
 @pytest.mark.parametrize("path", ["/v1/jobs", "/v1/restore", "/v1/schedule/preview", "/v1/pause"])
