@@ -117,7 +117,7 @@ class RabbitMq(Publisher[RabbitMqOptions]):
 
     async def _connect(self, url: str) -> AbstractConnection:
         from aio_pika import connect
-        from pamqp.exceptions import PAMQPException
+        from aio_pika.exceptions import InvalidFrameError
         from yarl import URL
 
         address = URL(url)
@@ -128,8 +128,9 @@ class RabbitMq(Publisher[RabbitMqOptions]):
             connection = await connect(address, timeout=self.patience, ssl_context=tls)
         except ConnectionError as error:
             raise error.__cause__ if isinstance(error.__cause__, OSError) else error from None
-        except PAMQPException as error:  # an unexpected answer: mostly that there is no such virtual host
-            raise ConnectionError(getattr(error.args[-1], "reply_text", error)) from None
+        except InvalidFrameError as error:  # The library drops the broker's reason, and only says what it expected.
+            refusal = "the virtual host does not exist, or the user may not use it"
+            raise ConnectionError(refusal if "Connection.OpenOk" in str(error) else error) from None
         self.open.push_async_callback(connection.close)
         return connection
 

@@ -123,6 +123,7 @@ def connect_options(dsn: str, password: str | None = None) -> dict[str, Any]:
         "autocommit": True,
         "connect_timeout": server.CONNECT_TIMEOUT_SECONDS,
         "init_command": _SET_MODE_SQL,
+        "allow_public_key_retrieval": True,  # MySQL's default login needs this on a connection without TLS.
     }
     if context := _create_tls_context(query):
         options["ssl"] = context

@@ -6,6 +6,7 @@ Apprise only parses the URL, and our own clients make the requests."""
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 from collections.abc import Callable
 from functools import partial
@@ -149,9 +150,9 @@ def _build_pagerduty_api(service: Any) -> IncidentApi:
         "class": service.class_id,
         "severity": service.severity,
     }
-    fixed = {name: value for name, value in options.items() if value}
-    links = (MessageLink("Link", service.click),) if service.click else ()
-    return PagerDutyApi(service.integration_key, service.region_name, fixed, service.details, links)
+    links = (MessageLink("Link", str(service.click)),) if service.click else ()
+    details = _to_plain_values(service.details)
+    return PagerDutyApi(str(service.integration_key), service.region_name, _given_options(options), details, links)
 
 
 def _build_opsgenie_api(service: Any, api_class: type[OpsgenieApi] = OpsgenieApi) -> IncidentApi:
@@ -163,7 +164,16 @@ def _build_opsgenie_api(service: Any, api_class: type[OpsgenieApi] = OpsgenieApi
         "details": service.details,
         "user": service.user,
     }
-    return api_class(service.apikey, service.region_name, {name: value for name, value in options.items() if value})
+    return api_class(str(service.apikey), service.region_name, _given_options(options))
+
+
+def _given_options(options: dict[str, Any]) -> dict[str, Any]:
+    return _to_plain_values({name: value for name, value in options.items() if value})
+
+
+def _to_plain_values(value: object) -> Any:
+    """Return a copy without Apprise's subclass of `str`, which msgspec can't encode."""
+    return json.loads(json.dumps(value))
 
 
 _INCIDENT_API_BUILDERS: Final = {
