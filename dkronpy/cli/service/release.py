@@ -90,7 +90,7 @@ class ServiceRelease:
         try:
             run_program(python, "-Ic", "import dkronpy.agent.server.agent", **account)
         except PermissionError as error:
-            fix = "install with a Python that all users can read, such as /usr/bin/python3"
+            fix = "install with a Python that all users can read, such as one in /usr/bin"
             raise CommandError(f"the service's user can't run {python}, which is {python.resolve()}: {fix}") from error
 
 

@@ -45,8 +45,9 @@ class Proxy:
         self._server.close()
         self.cut()
         self._closed.set()
-        while self._tasks:
-            await asyncio.gather(*self._tasks, return_exceptions=True)
+        # `gather` doesn't yield for tasks that are done, so their callbacks would never get to empty the set.
+        while running := [task for task in self._tasks if not task.done()]:
+            await asyncio.gather(*running, return_exceptions=True)
 
     def cut(self) -> None:
         """Reset every connection."""
