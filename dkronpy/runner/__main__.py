@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 _READY_MARKER: Final = "serves"
 _MAX_LOG_BYTES: Final = 1 << 20
 _OBJECTS_PER_COLLECTION: Final = 5000
-"""At Python's default of 2,000, the garbage collector keeps rescanning a busy runner's calls. A much higher value
+"""With a low threshold, the garbage collector keeps rescanning a busy runner's calls. A much higher value
 would keep the buffers of failed calls in memory for too long."""
 
 

@@ -20,7 +20,7 @@ async def wait_for_event(event: asyncio.Event, timeout_seconds: float | None) ->
 
 
 async def shielded[Result](future: asyncio.Future[Result]) -> Result:
-    """Return the future's result. If the caller is cancelled, the future goes on. `asyncio.shield` would then log the
+    """Return the future's result. Cancelling the caller doesn't cancel the future. `asyncio.shield` would then log the
     future's exception as an error, even if its owner or another caller handles it."""
     if not future.done():
         await asyncio.wait([future])

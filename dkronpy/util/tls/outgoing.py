@@ -36,7 +36,7 @@ def default_context(
     authorities: OptionalPath = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH, pem: str = ""
 ) -> ssl.SSLContext:
     """Return a context that trusts the authorities in a file or in the text `pem`, or else the system's. Unlike
-    Python's default, it accepts certificates without key identifiers, as many private authorities make them. Raises
+    Python's default, it accepts certificates without key identifiers, which many private authorities issue. Raises
     OSError."""
     context = ssl.create_default_context(purpose, cafile=authorities, cadata=pem or None)  # noqa: TID251
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT

@@ -76,7 +76,7 @@ async def test_tls_and_login(run, rabbitmq, url, channel):
         await run("rabbitmq", **config | {"url": url.replace("amqp", "amqps")})
     with pytest.raises(Failed, match=r"\(ACCESS_REFUSED - Login was refused .*\)"):
         await run("rabbitmq", **config | {"password": "wrong"}, tlsInsecureSkipVerify="true")
-    with pytest.raises(Failed, match=r"/none \(the virtual host does not exist, or .*\)"):
+    with pytest.raises(Failed, match=r"/none \(the virtual host does not exist, or the user may not use it\)"):
         await run("rabbitmq", url=f"{url}none", **{"queue.name": "secure"})
 
 

@@ -25,7 +25,7 @@ function checkTypes(files) {
   const options = '--ignoreConfig --allowJs --checkJs --strict --noEmit --target es2023 --module preserve --pretty false';
   const done = spawnSync(process.execPath, [tsc, ...options.split(' '), ...files], { encoding: 'utf8', maxBuffer: 2 ** 28 });
   if (done.status !== 0 && !done.stdout) throw new Error(`tsc has failed: ${done.error ?? done.stderr}`);
-  // tsc also reports on the older files that these import. The further lines of a diagnostic are indented.
+  // tsc also reports on the older files that these import. A diagnostic's continuation lines are indented.
   const isAboutOtherFile = (diagnostic) => {
     const file = /^(.+?)\(\d+,\d+\): /.exec(diagnostic)?.[1];
     return file !== undefined && !files.includes(file);

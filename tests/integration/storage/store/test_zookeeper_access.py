@@ -239,7 +239,10 @@ class TestTls:
                 ZooKeeperStore(StoreAccess([f"https://{address}"], cert_file=certificate, key_file=key, timeout=1)),
                 "verify failed",
             ),
-            (ZooKeeperStore(StoreAccess([address], ca_file=ca, timeout=1)), "does not answer|certificate|handshake"),
+            (
+                ZooKeeperStore(StoreAccess([address], ca_file=ca, timeout=1)),
+                "does not answer|certificate|alert handshake failure",
+            ),
         ):
             await fails_to_open(wrong, rf"ZooKeeper.*{address}: .*({why})")
 
