@@ -48,7 +48,7 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     decided: tuple[TimeNs, str] = (0, "")
     """The (time, job) up to which the other cluster had handled all scheduled runs at that copy."""
     catch_up: Cursor | None = None
-    """The whole cursor of the cluster that scheduled last, if it was still catching up on an earlier period."""
+    """The whole cursor of the cluster that scheduled last, if it was still catching up on fires or triggers."""
     is_newcomer: bool = False
     """Whether this cluster has never scheduled the pair's jobs, so that its own cursor says nothing about them."""
     notified: TimeNs = 0
@@ -87,14 +87,15 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Return the cursor from which the pair's next leader continues."""
         if self.is_newcomer and self.decided[0]:
             local = None
-        # The first one wins a tie, because a standby's leader drops the sweeps of its local cursor.
-        cursors = filter(None, (self.catch_up, Cursor(*self.decided), local))
+        # The first one wins a tie. A standby's leader drops the sweeps and the burst of its local cursor, and `decided`
+        # has neither.
+        cursors = filter(None, (self.catch_up, local, Cursor(*self.decided)))
         return max(cursors, key=lambda cursor: (cursor.time, cursor.job))
 
     def find_catch_up(self, local: Cursor | None) -> Cursor | None:
-        """Return the `newest_cursor` if it has sweeps, which `position` can't express."""
+        """Return the `newest_cursor` if it has sweeps or a burst of triggers, which `position` can't express."""
         newest = self.newest_cursor(local)
-        return newest if newest.sweeps else None
+        return newest if newest.sweeps or newest.burst_periods else None
 
 
 class PairingStatus(msgspec.Struct, frozen=True, gc=False):
@@ -162,7 +163,7 @@ class SyncResponse(msgspec.Struct, frozen=True, gc=False):
     cancellations: tuple[BackfillCancellation, ...] = ()
     """Backfills that are cancelled in a standby, and have yet to end."""
     catch_up: Cursor | None = None
-    """The sender's whole cursor, if it is catching up on the period that begins at `decided`."""
+    """The sender's whole cursor, if it is catching up on triggers, or on the period that begins at `decided`."""
 
     @property
     def is_from_old_release(self) -> bool:

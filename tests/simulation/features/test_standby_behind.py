@@ -8,9 +8,11 @@ from collections import Counter
 import pytest
 
 from dkronpy.core.model.job import Catchup
+from dkronpy.core.model.records import TriggerRecord
+from dkronpy.core.planner import scheduler_state, triggers
 from dkronpy.core.planner.state import load
 from dkronpy.core.planner.timing import lanes
-from dkronpy.core.values.units import HOUR, MINUTE
+from dkronpy.core.values.units import HOUR, MINUTE, SECOND
 from dkronpy.features.standby.store import pairing_of
 from tests.simulation.features.test_standby import BEGIN, add, reach
 from tests.simulation.regions import Outside, Region, pair, region
@@ -100,6 +102,29 @@ async def test_a_planned_switch_hands_over_an_unfinished_catch_up() -> None:
         await east.promote()
         await reach(9, 0)
         assert len(east.outside.starts) == sum(DUE.values())
+
+
+@pytest.mark.parametrize("switch", ["planned", "there and back", "failover"])
+@on_virtual_clocks
+async def test_delayed_runs_that_waited_in_a_burst_are_not_too_late_after_a_switch(
+    monkeypatch: pytest.MonkeyPatch, switch: str
+) -> None:
+    for module in (scheduler_state, triggers):
+        monkeypatch.setattr(module, "MIN_BURST_TRIGGERS", 2)
+    async with pair(Outside(takes={"call": 20})) as (east, west):
+        east.store.max_parts = west.store.max_parts = 12
+        await add(east, "call")
+        for _ in range(30):
+            await east.catalog.requests.trigger("call", lambda _, now: TriggerRecord(BEGIN + 10 * SECOND, asked=now))
+        await reach(2, 0)
+        assert len(east.outside.starts) < 20
+        if switch == "failover":
+            await kill_after_copy(east)
+        await west.promote()
+        if switch == "there and back":
+            await reach(2, 30)
+            await east.promote()
+        assert await count_all_runs(east.outside) == {"call": 30}
 
 
 @on_virtual_clocks
