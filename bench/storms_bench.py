@@ -1,12 +1,13 @@
 """Overloads a cluster with runs that are not scheduled fires, and shows whether other jobs stay on time.
 
-    python bench/storms_bench.py retries|wave|dependents|backfills [--jobs 10000] [--shell] [--servers 3]
+    python bench/storms_bench.py retries|wave|dependents|catchup|backfills [--jobs 10000] [--shell] [--servers 3]
 
 An agent runs all jobs. They call a URL, or with `--shell` count in a shell, which makes the agent the limit.
 
     retries     Each job is due every 10 s, always fails, and retries five times.
     wave        Each job fails once. The retries come due while the `--stop` server or agent is down.
     dependents  Some jobs are due every 2 s. The others depend on them, `--each` on one parent, which may be `--urgent`.
+    catchup     The same, but the `--stop` server or agent is down for three minutes, and the parents catch up.
     backfills   Each job gets a backfill of 100 fires, 5 at a time.
 
 Four more jobs, which `probes.py` describes, should call the receiver every second.
@@ -36,22 +37,25 @@ from tests.support.callbacks import Call, receiving
 
 WAVE_DELAY_SECONDS = 50
 """The delay of the retries in a wave. All first attempts must fail within this time."""
+DOWNTIME_SECONDS = 180
 
 
 def make_storm(options: argparse.Namespace, url: str, begin: int) -> tuple[list[Document], list[Document]]:
     """Return the jobs that have a schedule, and their dependent jobs."""
-    count = options.jobs // (options.each + 1) if options.storm == "dependents" else options.jobs
+    each = options.each if options.storm in ("dependents", "catchup") else 0
+    count = options.jobs // (each + 1)
     start = format_rfc3339(begin * SECOND)
     starting: Document = {"starts_at": start}
     fields: dict[str, Document] = {
         "retries": starting | {"schedule": "0/10 * * * * *", "retries": 5},
         "wave": {"schedule": f"@at {start}", "retries": 1, "retry": {"initial": f"{WAVE_DELAY_SECONDS}s"}},
         "dependents": starting | (URGENT if options.urgent else {}),
+        "catchup": starting | (URGENT if options.urgent else {}) | {"catchup": {"window": "1h", "policy": "all"}},
         "backfills": {"disabled": True},
     }
     make = partial(make_job, url=url, in_shell=options.shell, fails=options.storm in ("retries", "wave"))
     parents = [make(f"job-{number}", "0/2 * * * * *") | fields[options.storm] for number in range(count)]
-    steps = range(count * options.each if options.storm == "dependents" else 0)
+    steps = range(count * each)
     return parents, [make(f"step-{number}", "") | {"parent_job": f"job-{number % count}"} for number in steps]
 
 
@@ -61,18 +65,19 @@ def request_backfills(address: str, jobs: Iterable[Document]) -> None:
     post_all(address, ((f"/v1/jobs/{job['name']}/backfill", body) for job in jobs))
 
 
-def cause_outage(cluster: Cluster, role: str) -> None:
-    """Stop a node shortly before the wave's first retry is due, and start it again when all are due."""
-    time.sleep(WAVE_DELAY_SECONDS - 5)
+def cause_outage(cluster: Cluster, role: str, storm: str) -> None:
+    """Stop a node, and start it again. In a wave, it is down from before the first retry is due until all are."""
+    before, during = (WAVE_DELAY_SECONDS - 5,) * 2 if storm == "wave" else (0, DOWNTIME_SECONDS)
+    time.sleep(before)
     node = cluster.agents[0] if role == "agent" else cluster.wait_for_leader()
     node.stop()
-    time.sleep(WAVE_DELAY_SECONDS - 5)
+    time.sleep(during)
     cluster.launch(node)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("storm", choices=["retries", "wave", "dependents", "backfills"])
+    parser.add_argument("storm", choices=["retries", "wave", "dependents", "catchup", "backfills"])
     parser.add_argument("--jobs", type=int, default=10_000)
     parser.add_argument("--each", type=int, default=MAX_DEPENDENTS)
     parser.add_argument("--urgent", action="store_true")
@@ -99,8 +104,8 @@ def main() -> None:
         time.sleep(begin - time.time())
         if options.storm == "backfills":
             request_backfills(leader.http_addr, parents)
-        elif options.storm == "wave":
-            cause_outage(cluster, options.stop)
+        elif options.storm in ("wave", "catchup"):
+            cause_outage(cluster, options.stop, options.storm)
             leader = cluster.wait_for_leader()
             begin = time.time()
         while time.time() < begin + options.seconds:

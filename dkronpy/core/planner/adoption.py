@@ -15,6 +15,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import AdoptionProgress, JobState
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.counters import restore_counters
+from dkronpy.core.planner.dependents import ParentThrottle
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
 from dkronpy.core.planner.state.load import Bottleneck
@@ -35,17 +36,19 @@ _MAX_DECISIONS_PER_PORTION = 20
 
 def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Decide past fires and adopt edits, job by job, while the step has room."""
+    parents = ParentThrottle(scheduler)
+    scheduler.has_held_backlog = False
     for name in [*islice(scheduler.newly_edited, step.max_changes)]:
-        if not _adopt_unless_late(scheduler, step, name, now):
+        if not _adopt_unless_late(scheduler, step, parents, name, now):
             return
         del scheduler.newly_edited[name]
     for name in _find_pressing_backlogs(scheduler, step.max_changes):
         if not scheduler.load.has_backlog_turns:
             break
-        if not _catch_up(scheduler, step, name, now, is_pressing=True):
+        if not _catch_up(scheduler, step, parents, name, now, is_pressing=True):
             return
     for name in [*islice(scheduler.backlogs, step.max_changes)]:
-        if not _catch_up(scheduler, step, name, now, is_pressing=False):
+        if not _catch_up(scheduler, step, parents, name, now, is_pressing=False):
             return
         if name in scheduler.backlogs:
             if _must_all_wait(scheduler):
@@ -70,7 +73,7 @@ def _find_pressing_backlogs(scheduler: SchedulerState, limit: int) -> list[str]:
     return [*islice(filter(backlogs.__contains__, names), limit)]
 
 
-def _adopt_unless_late(scheduler: SchedulerState, step: Step, name: str, now: TimeNs) -> bool:
+def _adopt_unless_late(scheduler: SchedulerState, step: Step, parents: ParentThrottle, name: str, now: TimeNs) -> bool:
     """Adopt a job's new edits whatever the load is. Return whether the step can go on with another job.
 
     A job that is late already is left to `_catch_up`, so that it doesn't delay the edits of jobs that are on time."""
@@ -82,12 +85,16 @@ def _adopt_unless_late(scheduler: SchedulerState, step: Step, name: str, now: Ti
         span = spans[0]
         if span.has_fire_until(now - ON_TIME_TOLERANCE_NS) and not scheduler.is_urgent(span.job):
             break
-        if was_slow_to_count(span, _decide_portion(scheduler, step, name, span, edits, now)):
+        if not (size := _allow_portion(scheduler, parents, name)):
+            break
+        if was_slow_to_count(span, _decide_portion(scheduler, step, name, span, edits, now, size)):
             return False
     return step.has_room(3)
 
 
-def _catch_up(scheduler: SchedulerState, step: Step, name: str, now: TimeNs, *, is_pressing: bool) -> bool:
+def _catch_up(
+    scheduler: SchedulerState, step: Step, parents: ParentThrottle, name: str, now: TimeNs, *, is_pressing: bool
+) -> bool:
     """Decide a job's past fires and adopt its edits. Return whether the step can go on with another job.
 
     The cluster's load sets the pace, because catching up must not flood the nodes."""
@@ -99,7 +106,9 @@ def _catch_up(scheduler: SchedulerState, step: Step, name: str, now: TimeNs, *, 
         if not (spans := scheduler.backlog_spans(name, edits)):
             _adopt(scheduler, step, name, edits)
             break
-        decisions = _decide_portion(scheduler, step, name, spans[0], edits, now)
+        if not (size := _allow_portion(scheduler, parents, name)):
+            break
+        decisions = _decide_portion(scheduler, step, name, spans[0], edits, now, size)
         if is_pressing:
             load.use_backlog_turns(len(decisions))
         if was_slow_to_count(spans[0], decisions):
@@ -124,11 +133,19 @@ def _must_all_wait(scheduler: SchedulerState) -> bool:
     return busy.bottleneck in (Bottleneck.LEADER, Bottleneck.HISTORY) or busy.nodes.issuperset(scheduler.spools)
 
 
+def _allow_portion(scheduler: SchedulerState, parents: ParentThrottle, name: str) -> int:
+    """Return how many decisions on the job's past fires may be made now. With 0, it waits for its dependent jobs."""
+    size = min(parents.count_backlog_runs(name), _MAX_DECISIONS_PER_PORTION)
+    scheduler.has_held_backlog |= not size
+    return size
+
+
 def _decide_portion(
-    scheduler: SchedulerState, step: Step, name: str, span: BacklogSpan, edits: Sequence[Edit], now: TimeNs
+    scheduler: SchedulerState, step: Step, name: str, span: BacklogSpan, edits: Sequence[Edit], now: TimeNs, size: int
 ) -> list[Decision]:
-    """Decide the span's oldest fires, record the progress in the job's state, and return the decisions."""
-    limit = min(step.max_changes - step.changes - 1, _MAX_DECISIONS_PER_PORTION)
+    """Make up to `size` decisions on the span's oldest fires, record the progress in the job's state, and return
+    them."""
+    limit = min(step.max_changes - step.changes - 1, size)
     decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit)
     for count, decision in enumerate(decisions, 1):
         apply_decision(scheduler, step, decision, now)

@@ -4,8 +4,13 @@ The changes go into a step, which is one commit of limited size."""
 
 from __future__ import annotations
 
+import math
+import sys
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -18,8 +23,10 @@ from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_re
 from dkronpy.core.planner.chains import find_side_parents
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.trigger_table import MAX_CHAINED_TRIGGERS, MIN_BURST_TRIGGERS
 from dkronpy.core.planner.step import Step
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.planner.timing.lanes import may_be_late
+from dkronpy.core.values.units import MILLISECOND, TimeNs
 
 
 def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
@@ -137,3 +144,69 @@ def runs_under_way(scheduler: SchedulerState, jobs: Collection[str]) -> Iterator
                 yield ParentRun(name, run.group, chain=run.first.chain)
         for group, chain in scheduler.triggers.chained.get(name, {}).items():
             yield ParentRun(name, group, chain=chain)
+
+
+# ---- Holds back the runs of parents whose dependent jobs can't keep up.
+#
+# One run can trigger hundreds of jobs, and each waiting trigger takes the leader's memory. So a parent may have to wait
+# even though its own nodes have room.
+
+PARENT_CATCHUP_INTERVAL_NS: Final = 500 * MILLISECOND
+"""A job with many dependents catches up at most one fire per interval, because each of its runs causes a burst."""
+
+
+@dataclass
+class ParentThrottle:
+    """Decides which parents have to wait. Use a new instance for each phase of a plan."""
+
+    scheduler: SchedulerState
+
+    def holds_fire(self, job: Job, *, can_wait: bool) -> bool:
+        """Return whether chains that have begun should go on before this job begins another."""
+        scheduler = self.scheduler
+        triggers = scheduler.triggers
+        if job.name not in scheduler.dependents:
+            return False
+        if may_be_late(job) and not scheduler.is_important(job):
+            is_ahead = scheduler.is_ahead_of_dependents(job.name) or (can_wait and triggers.has_many_chained)
+        elif triggers.burst.has_dependents_of(job.name):
+            is_ahead = triggers.is_flooded_by(job.name, self._untriggered)
+        else:
+            return False
+        return is_ahead or not self._count_free_runs(job.name)
+
+    def count_backlog_runs(self, name: str) -> int:
+        """Return how many of the job's past fires or queued runs may start now. These stop only when the triggers are
+        at their limit, because the job's edits and new runs wait behind them."""
+        scheduler = self.scheduler
+        if name not in scheduler.dependents or self._holds_up_chain(name):
+            return sys.maxsize
+        if self._untriggered >= MAX_CHAINED_TRIGGERS or scheduler.triggers.is_flooded_by(name, self._untriggered):
+            return 0
+        return self._count_free_runs(name)
+
+    def _holds_up_chain(self, name: str) -> bool:
+        """Return whether a chain may be waiting for the job's backlog. If an edit has reversed that chain, holding the
+        backlog back would block both jobs forever."""
+        scheduler = self.scheduler
+        return name in scheduler.triggers.chained or (scheduler.has_unadopted_edit(name) and name in self._next_steps)
+
+    def _count_free_runs(self, name: str) -> int:
+        """Return how many more runs the parent may start in the current interval."""
+        scheduler = self.scheduler
+        runs = (scheduler.runs[name, group] for group in scheduler.runs.in_flight.get(name, ()))
+        just_started = sum(scheduler.now - run.started_at < PARENT_CATCHUP_INTERVAL_NS for run in runs)
+        return max(math.ceil(MIN_BURST_TRIGGERS / len(scheduler.dependents[name])) - just_started, 0)
+
+    @cached_property
+    def _untriggered(self) -> int:
+        """How many dependent jobs of ended runs have yet to be triggered."""
+        return sum(len(run.dependents) for run in self._ended_runs())
+
+    @cached_property
+    def _next_steps(self) -> set[str]:
+        """The names of those jobs."""
+        return {name for run in self._ended_runs() for name in run.dependents}
+
+    def _ended_runs(self) -> Iterator[Run]:
+        return (self.scheduler.runs[key] for keys in self.scheduler.ended_runs.values() for key in keys)

@@ -19,6 +19,7 @@ from dkronpy.core.model.runs.execution import (
     Trigger,
 )
 from dkronpy.core.planner import missing_nodes
+from dkronpy.core.planner.dependents import ParentThrottle
 from dkronpy.core.planner.external_runs import mark_unreported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.results import count_missed, replace_execution
@@ -35,6 +36,8 @@ NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 """Policies by which a new run replaces a queued one."""
 MAX_RELEASED_JOBS = 128
 """How many of the jobs that wait for room on a node are tried in one step."""
+_DEPENDENTS_LINE = "its dependents"
+"""Takes the place of a node's name for throttled parents, so that they hold up no other job of their node."""
 _BUSY_NODES = Blocker(Reason.NO_TARGET, Obstacle(behind=Bottleneck.NODES))
 
 
@@ -61,9 +64,11 @@ def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if job is not None and name not in scheduler.backlogs:
             _line_up(scheduler, job, now)
     queue.open_lines()
+    parents = ParentThrottle(scheduler)
     while step.has_room(2) and (name := queue.next_in_line()) is not None:
         job = scheduler.jobs[name]
-        if name not in scheduler.backlogs and _start_oldest(scheduler, step, job, now) and name in queue.by_job:
+        may_go_on = name not in scheduler.backlogs and _start_oldest(scheduler, step, parents, job, now)
+        if may_go_on and name in queue.by_job:
             _line_up(scheduler, job, now)
     # If the step is full, some runs may not have been tried, so the next plan must look again.
     queue.changed = not step.has_room(2)
@@ -138,7 +143,7 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[i
     return give_up_waiting(fires[0], job, missing, now)
 
 
-def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) -> bool:
+def _start_oldest(scheduler: SchedulerState, step: Step, parents: ParentThrottle, job: Job, now: TimeNs) -> bool:
     """Start the job's oldest queued run if possible. Return whether it is worth trying the job again."""
     placeholder = missing_nodes.next_queued_run(scheduler, job)
     if placeholder is None:
@@ -154,7 +159,8 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         return False
     nodes, missing = find_nodes(scheduler, job, placeholder)
     if missing is None:
-        if (busy_node := _find_busy_node(scheduler, job, nodes)) is not None:
+        busy_node = _find_busy_node(scheduler, job, nodes) if parents.count_backlog_runs(job.name) else _DEPENDENTS_LINE
+        if busy_node is not None:
             if placeholder.reason == Reason.NO_TARGET:
                 _keep_waiting(scheduler, step, placeholder, _BUSY_NODES, placeholder.not_before)
             scheduler.queue.throttle(job, busy_node, now)

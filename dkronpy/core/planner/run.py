@@ -125,6 +125,11 @@ class Run:
         return self.first.decided
 
     @property
+    def started_at(self) -> TimeNs:
+        """When the leader dispatched the run. That is later than `decided_at` if the run was queued."""
+        return max(self.first.decided, self.first.not_before)
+
+    @property
     def ended_at(self) -> TimeNs:
         """When the last execution ended; 0 while none has."""
         return max(execution.finished or 0 for execution in self.executions.values())

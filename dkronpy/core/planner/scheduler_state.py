@@ -128,6 +128,8 @@ class SchedulerState(JobDefinitions):
         """Like `purging`, for ephemeral jobs whose results can still be read, oldest first."""
         self.ephemeral_retention: DurationNs = DEFAULT_EPHEMERAL_RETENTION_NS
         """How long they can be read. The leader takes this from its settings."""
+        self.has_held_backlog = False
+        """Whether a job's past fires had to wait for its dependent jobs in the last plan."""
         self.last_step_at = now
         self.last_step_was_full = False
         self.late_phase_turns = 0
@@ -215,10 +217,12 @@ class SchedulerState(JobDefinitions):
         has_events = inbox.ended or inbox.lost or inbox.archived or inbox.resend or inbox.cleared or inbox.purged
         # Requests may be waiting for an upcoming edit, whose time is included below.
         has_requests = (self.triggers.ready or self.new_kills or self.new_reports) and not self.upcoming_edits
-        may_adopt = (self.edited or self.preferred_backlogs) and (self.newly_edited or self.load.has_backlog_turns)
-        may_catch_up = may_adopt or ((self.backlogs or self.cursor.sweeps) and not self.load.busy)
-        # Requests and dependent jobs may also be waiting for a backlog, which a busy cluster polls for.
-        may_start = (has_requests or any(self.ended_runs.values())) and not (self.backlogs and self.load.busy)
+        has_turns = self.load.has_backlog_turns and not self.has_held_backlog
+        may_adopt = (self.edited or self.preferred_backlogs) and (self.newly_edited or has_turns)
+        must_backlogs_wait = self.load.busy or self.has_held_backlog
+        may_catch_up = may_adopt or ((self.backlogs or self.cursor.sweeps) and not must_backlogs_wait)
+        # Requests and dependent jobs may also be waiting for a backlog, which the leader then polls for.
+        may_start = (has_requests or any(self.ended_runs.values())) and not (self.backlogs and must_backlogs_wait)
         may_retry = not all(map(self.must_retries_wait, self.due_retries.lines()))
         has_leftovers = may_catch_up or may_retry or self.node_limits.unwritten
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused

@@ -10,11 +10,10 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Job, RetryPolicy
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
-from dkronpy.core.planner import scheduler_state, triggers
-from dkronpy.core.planner.due import fires
+from dkronpy.core.planner import dependents, scheduler_state, triggers
 from dkronpy.core.planner.state import trigger_table
 from dkronpy.core.planner.state.load import Congestion
-from dkronpy.core.values.units import DAY, SECOND
+from dkronpy.core.values.units import DAY, HOUR, SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_backfills import done, wanted
 from tests.simulation.core.test_scheduling import run
@@ -34,8 +33,13 @@ PARENT = Job("parent", 0, schedule="* * * * * *", catchup=Catchup(10 * SECOND), 
 
 @pytest.fixture(autouse=True)
 def small_bursts(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (scheduler_state, trigger_table, triggers, fires):
+    for module in (dependents, scheduler_state, trigger_table, triggers):
         monkeypatch.setattr(module, "MIN_BURST_TRIGGERS", 5)
+
+
+def limit_triggers(monkeypatch: pytest.MonkeyPatch, count: int) -> None:
+    for module in (dependents, trigger_table):
+        monkeypatch.setattr(module, "MAX_CHAINED_TRIGGERS", count)
 
 
 def limited_by(limit: str) -> SlowWorld:
@@ -48,9 +52,9 @@ def limited_by(limit: str) -> SlowWorld:
     return world
 
 
-def add_family(world: SlowWorld, parent: Job, dependents: int, node: str = "n1") -> None:
+def add_family(world: SlowWorld, parent: Job, size: int, node: str = "n1") -> None:
     world.put(parent)
-    for number in range(dependents):
+    for number in range(size):
         world.put(Job(f"step-{parent.name}-{number:03}", 0, parent_job=parent.name, tags={"node": node}))
 
 
@@ -96,7 +100,7 @@ def test_parents_wait_for_their_dependents_and_other_jobs_overtake_them(limit: s
 def test_a_parent_that_may_not_be_late_waits_only_when_the_triggers_are_at_their_limit(
     monkeypatch: pytest.MonkeyPatch, limit: str, fields: dict
 ) -> None:
-    monkeypatch.setattr(trigger_table, "MAX_CHAINED_TRIGGERS", 400)
+    limit_triggers(monkeypatch, 400)
     world = limited_by(limit)
     add_family(world, replace(PARENT, **fields), 100)
     add_family(world, replace(PARENT, name="x-small", **fields), 1)
@@ -116,7 +120,7 @@ def test_a_parent_that_may_not_be_late_waits_only_when_the_triggers_are_at_their
 
 
 def test_many_urgent_parents_with_few_dependents_each_stay_within_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(trigger_table, "MAX_CHAINED_TRIGGERS", 50)
+    limit_triggers(monkeypatch, 50)
     world = limited_by("node")
     for number in range(10):
         add_family(world, replace(PARENT, name=f"parent-{number}", notify=URGENT), 6)
@@ -125,6 +129,85 @@ def test_many_urgent_parents_with_few_dependents_each_stay_within_the_limit(monk
         world.advance(SECOND)
         most_triggers = max(most_triggers, len(world.store.triggers))
     assert 50 <= most_triggers < 350  # Without the limit, there would be 1,700.
+
+
+def count_waiting_dependents(world: SlowWorld) -> int:
+    return len(world.store.triggers) + sum(len(record.children) for record in world.store.runs.values())
+
+
+def let_fires_pile_up(world: SlowWorld, cause: str) -> None:
+    """Keep the parents from running for five minutes."""
+    if cause == "downtime":
+        world.crash()
+        world.advance(300 * SECOND)
+        world.take_lead()
+    elif cause == "absent node":
+        del world.scheduler.spools["n2"]
+        world.advance(300 * SECOND)
+        world._attach(world.nodes["n2"])
+    else:  # The leader is too slow for the fires, which become a backlog when their job is edited.
+        steps, world.steps = world.steps, 0
+        world.advance(300 * SECOND)
+        for name in world.scheduler.dependents:
+            world.put(replace(world.store.jobs[name], owner="ann"))
+        world.steps = steps
+
+
+@pytest.mark.parametrize("limit", ["node", "history", "leader"])
+@pytest.mark.parametrize("cause", ["downtime", "absent node", "edit"])
+@pytest.mark.parametrize("fields", [{}, {"notify": URGENT}], ids=["ordinary", "urgent"])
+def test_a_parent_catches_up_only_as_fast_as_its_dependents(
+    monkeypatch: pytest.MonkeyPatch, limit: str, cause: str, fields: dict
+) -> None:
+    limit_triggers(monkeypatch, 200)
+    world = limited_by(limit)
+    catchup = Catchup(HOUR, CatchupPolicy.ALL)
+    add_family(world, replace(PARENT, schedule="*/5 * * * * *", catchup=catchup, tags={"node": "n2"}, **fields), 30)
+    world.advance(3 * SECOND)
+    let_fires_pile_up(world, cause)
+    most_waiting = 0
+    for _ in range(15):
+        world.advance(SECOND)
+        most_waiting = max(most_waiting, count_waiting_dependents(world))
+    assert most_waiting < 350  # The overdue fires have 1,800 dependents.
+    assert len(world.delays("step-")) > 250
+    world.speed_up()
+    world.advance(40 * SECOND)
+    world.finish()
+    runs = successes(world)
+    assert runs["step-parent-029"] == runs["parent"] >= 71
+    assert not any(execution.counts_as_missed for execution in world.history.values())
+
+
+def test_parents_do_not_catch_up_faster_than_the_leader_triggers_dependents(monkeypatch: pytest.MonkeyPatch) -> None:
+    limit_triggers(monkeypatch, 200)
+    world = limited_by("nothing")
+    parent = replace(PARENT, schedule="*/5 * * * * *", catchup=Catchup(HOUR, CatchupPolicy.ALL))
+    for number in range(10):
+        add_family(world, replace(parent, name=f"parent-{number}"), 40)
+    world.advance(3 * SECOND)
+    world.steps, world.max_parts = 1, 40
+    let_fires_pile_up(world, "downtime")
+    most_waiting = 0
+    for _ in range(60):
+        world.advance(SECOND)
+        most_waiting = max(most_waiting, count_waiting_dependents(world))
+    assert most_waiting < 2000  # The overdue fires have 24,000 dependents.
+    assert len(world.delays("step-")) > 1000
+
+
+def test_a_leader_sleeps_while_a_backlog_waits_for_its_turn() -> None:
+    world = limited_by("nothing")
+    world.duration = DAY
+    add_family(world, replace(PARENT, schedule="0 * * * * *", catchup=Catchup(HOUR, CatchupPolicy.ALL), priority=1), 10)
+    world.advance(SECOND)
+    let_fires_pile_up(world, "downtime")
+    world.trigger("parent")
+    world.advance(3 * TICK)
+    assert len(world.delays("parent")) == 2  # These are the oldest fire and the current one.
+    assert world.now < world.scheduler.wake_at(world.now) <= world.now + TICK
+    world.advance(5 * SECOND)
+    assert len(world.delays("parent")) == 6
 
 
 def test_a_small_chain_takes_turns_with_a_large_one() -> None:
@@ -235,3 +318,36 @@ def test_every_dependent_has_one_outcome_with_new_leaders_edits_pauses_and_backf
     for name, job in world.store.jobs.items():
         if job.parents:
             assert runs[name] + paused[name] == runs[job.parent_job], name
+
+
+@pytest.mark.parametrize("seed", seeds(6, full=200))
+def test_backlogs_that_wait_for_dependents_end_although_chains_are_reversed(
+    monkeypatch: pytest.MonkeyPatch, seed: int
+) -> None:
+    limit_triggers(monkeypatch, 6)
+    world = CrashingWorld(13_000 + seed)
+    world.now += 777  # A dependent's run takes the time as its id, which must not be that of a fire.
+    world.take_lead()
+    first = replace(PARENT, name="first", catchup=Catchup(HOUR, CatchupPolicy.ALL))
+    second = replace(first, name="second", schedule="", parent_job="first")
+    add_family(world, first, 5)
+    add_family(world, second, 5, node="n2")
+    for _ in range(6):
+        run(world, world.rng.randint(1, 4))
+        if is_down := world.rng.random() < 0.5:
+            world.crash()
+            world.advance(20 * SECOND)
+        first, second = replace(first, name=second.name), replace(second, name=first.name, parent_job=second.name)
+        world.put(first)
+        world.put(second)
+        if is_down:
+            world.advance(20 * SECOND)
+    world.speed_up()
+    world.faults = False
+    run(world, 120)
+    assert not world.scheduler.backlogs
+    world.finish()
+    assert not world.store.triggers
+    runs = successes(world)
+    assert runs["step-first-000"] == runs["first"] > 0
+    assert runs["step-second-000"] == runs["second"] > 0

@@ -11,7 +11,7 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache, partial
-from itertools import chain, islice
+from itertools import islice
 from typing import Final
 
 from msgspec.structs import replace
@@ -19,14 +19,14 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.job_state import EarlyFires
 from dkronpy.core.model.runs.execution import Obstacle, Reason
+from dkronpy.core.planner.dependents import ParentThrottle
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision, run_id_for
 from dkronpy.core.planner.state.load import Bottleneck
-from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires, unpack_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, next_fire
-from dkronpy.core.planner.timing.lanes import WaitingFire, may_be_late
+from dkronpy.core.planner.timing.lanes import WaitingFire
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs
@@ -37,8 +37,6 @@ MAX_SORTED_FIRES_PER_STEP: Final = 5000
 OLDEST_FIRE_INTERVAL_TURNS: Final = 10
 """One in this many turns goes to the oldest fire, whatever its lane, so that no job starves."""
 MAX_FIRES_PER_RECORD: Final = 1000
-PARENT_CATCHUP_INTERVAL_NS: Final = 500 * MILLISECOND
-"""A job with many dependents catches up at most one fire per interval, because each of its runs causes a burst."""
 
 
 def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
@@ -51,7 +49,7 @@ def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottl
     is_busy_with_backlog = scheduler.load.busy and (is_adopting or scheduler.due_retries)
     may_hold_some = scheduler.triggers.has_many_chained or is_busy_with_backlog
     if timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS or may_hold_some:
-        return _Turns(scheduler, step, now, is_adopting).take()
+        return _Turns(scheduler, step, now, is_adopting, ParentThrottle(scheduler)).take()
     return None if is_adopting else _decide_in_order(scheduler, step, now)
 
 
@@ -90,6 +88,7 @@ class _Turns:
     now: TimeNs
     is_adopting: bool
     """Whether an edit waits for its adoption, so that the cursor must not move."""
+    parents: ParentThrottle
     held_by: Bottleneck | None = None
     cause: Obstacle | None = None
     """What is noted for late fires, if the cluster is behind."""
@@ -97,8 +96,6 @@ class _Turns:
     """Whether all due fires are in their lanes."""
     overdue: dict[object, list[TimeNs]] = field(default_factory=dict[object, list[TimeNs]])
     """The results of `_due_after`, which are the same for many jobs of a crowd."""
-    untriggered: int | None = None
-    """The result of `_count_untriggered`, which stays the same during the step."""
 
     def take(self) -> Bottleneck | None:
         """Decide fires while the step has room. If all that are left have to wait, return what for."""
@@ -140,7 +137,7 @@ class _Turns:
         """Return what keeps the job waiting, if that may not apply to the jobs behind it."""
         if destination := self.scheduler.load.busy.stuck_destination(job):
             return destination
-        return "its dependents" if self._waits_for_dependents(job, can_wait=True) else ""
+        return "its dependents" if self.parents.holds_fire(job, can_wait=True) else ""
 
     def _has_completed_second(self, fire: WaitingFire) -> bool:
         cursor = self.scheduler.cursor
@@ -152,7 +149,7 @@ class _Turns:
             return True
         scheduler = self.scheduler
         load = scheduler.load
-        if self._waits_for_dependents(job, can_wait):
+        if self.parents.holds_fire(job, can_wait=can_wait):
             self.held_by = load.busy.bottleneck or (Bottleneck.NODES if load.busy else Bottleneck.LEADER)
             return True
         congestion = load.busy if can_wait else load.swamped
@@ -162,29 +159,6 @@ class _Turns:
             return False
         self.held_by = congestion.bottleneck or Bottleneck.NODES
         return True
-
-    def _waits_for_dependents(self, job: Job, can_wait: bool) -> bool:
-        """Return whether chains that have begun should go on before this job begins another."""
-        scheduler = self.scheduler
-        triggers = scheduler.triggers
-        if job.name not in scheduler.dependents:
-            return False
-        if may_be_late(job) and not scheduler.is_important(job):
-            is_ahead = scheduler.is_ahead_of_dependents(job.name) or (can_wait and triggers.has_many_chained)
-        elif triggers.burst.has_dependents_of(job.name):
-            is_ahead = triggers.is_flooded_by(job.name, self._count_untriggered())
-        else:
-            return False
-        runs = (scheduler.runs[job.name, group] for group in scheduler.runs.in_flight.get(job.name, ()))
-        just_started = sum(self.now - run.decided_at < PARENT_CATCHUP_INTERVAL_NS for run in runs)
-        return is_ahead or just_started * len(scheduler.dependents[job.name]) >= MIN_BURST_TRIGGERS
-
-    def _count_untriggered(self) -> int:
-        """Return how many dependent jobs of ended runs have yet to be triggered."""
-        if self.untriggered is None:
-            runs = chain.from_iterable(self.scheduler.ended_runs.values())
-            self.untriggered = sum(len(self.scheduler.runs[run].dependents) for run in runs)
-        return self.untriggered
 
     def _has_expired(self, waiting: WaitingFire) -> bool:
         """Return whether the fire has become too late while it waited for other runs to end. It needs no run then, and
