@@ -166,7 +166,11 @@ class Leader:
                     checking = run_periodically(check, CHECK_INTERVAL_SECONDS)
                     tasks.append(start_critical_task(group, checking, check.__qualname__))
                 resources.metrics.leader_view = LeaderView(
-                    self._scheduler, self._statistics, resources.now, lambda: self._history.unavailable_seconds
+                    self._scheduler,
+                    self._statistics,
+                    resources.now,
+                    lambda: self._history.unavailable_seconds,
+                    self._deletions.count_waiting_jobs,
                 )
                 await self._await_sessions()
                 await self._lead()

@@ -245,6 +245,10 @@ class DeletionQueue:
     _ephemeral_jobs: dict[str, TimeNs] = field(default_factory=dict)
     """The jobs to delete, each with the time of the edit that the scheduler knows."""
 
+    def count_waiting_jobs(self) -> int:
+        """Return how many jobs wait to be deleted or purged."""
+        return len(self._ephemeral_jobs) + len(self._deleted_jobs)
+
     async def run(self) -> None:
         """Carry out deletions until cancelled."""
         while True:

@@ -107,6 +107,7 @@ class LeaderView:
     statistics: JobRows
     now: Callable[[], TimeNs]
     history_unavailable_seconds: Callable[[], float] = field(default=lambda: 0.0)
+    count_waiting_deletions: Callable[[], int] = field(default=lambda: 0)
 
     @property
     def lag_seconds(self) -> float:
@@ -116,7 +117,7 @@ class LeaderView:
 
     @property
     def throttling_seconds(self) -> float:
-        """How long queued runs or retries have been waiting for busy nodes."""
+        """How long queued runs have been waiting for busy nodes."""
         return self.scheduler.load.throttling_duration(self.now()) / 1e9
 
     @property

@@ -21,7 +21,7 @@ from dkronpy.core.planner.external_runs import apply_reports, check_external_run
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.queued import skip_queued_run, start_queued
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.state.load import HEARTBEAT_INTERVAL_NS, STALL_NS
+from dkronpy.core.planner.state.load import HEARTBEAT_INTERVAL_NS, STALL_NS, Bottleneck
 from dkronpy.core.planner.step import MAX_STEP_BYTES, Step, max_step_bytes
 from dkronpy.core.planner.trials import plan_trials
 from dkronpy.core.planner.triggers import cancel_trigger, count_imported, start_burst, start_triggers
@@ -121,7 +121,10 @@ def _start_due_runs(scheduler: SchedulerState, step: Step, now: TimeNs, max_chan
     held_by = fires_held_by if has_due_fires else burst_held_by
     if has_burst and burst_held_by is None:  # The step is full, and the next one can go on at once.
         held_by = None
-    scheduler.load.finish_step(has_leftovers=has_due_fires or has_burst, held_by=held_by)
+    retry_lines = scheduler.due_retries.lines()
+    if retry_lines and not (has_due_fires or has_burst) and all(map(scheduler.must_retries_wait, retry_lines)):
+        held_by = scheduler.load.busy.bottleneck or Bottleneck.NODES
+    scheduler.load.finish_step(has_leftovers=has_due_fires or has_burst or bool(retry_lines), held_by=held_by)
 
 
 def _begin_step(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step:

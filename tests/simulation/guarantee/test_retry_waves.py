@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.watchdog.cluster_faults import behind_faults
@@ -115,11 +116,30 @@ def test_a_slow_node_holds_back_only_its_own_retries_and_raises_the_alarm() -> N
     assert len(world.delays("elsewhere")) == 2
     world.advance(8 * SECOND)
     host = Mock(metrics=Mock(leader_view=LeaderView(world.scheduler, Mock(), lambda: world.now)))
-    assert "retries have been waiting for busy nodes" in behind_faults(host)["behind"].text
+    assert "A burst of retries is due" in behind_faults(host)["behind"].text
+    assert "Its nodes are the limit" in behind_faults(host)["behind"].text
     assert world.now < world.scheduler.wake_at(world.now) <= world.now + TICK
     world.advance(25 * SECOND)
     assert not behind_faults(host)
     assert not world.scheduler.due_retries
+
+
+@pytest.mark.parametrize("limit", [Bottleneck.HISTORY, Bottleneck.LEADER, Bottleneck.STORE])
+def test_the_alarm_names_what_retries_wait_for(limit: Bottleneck) -> None:
+    world = WaveWorld()
+    world.fail_jobs()
+    world.interrupt("leader")
+    world.processor_share = 1 if limit is Bottleneck.LEADER else 0.1
+    world.writes = 1 if limit is Bottleneck.HISTORY else UNLIMITED
+    world.steps, world.max_parts = 1, 20
+    world.advance(8 * SECOND)
+    leader = LeaderView(world.scheduler, Mock(), lambda: world.now)
+    assert leader.bottleneck is limit
+    assert "A burst of retries is due" in behind_faults(Mock(metrics=Mock(leader_view=leader)))["behind"].text
+    world.speed_up()
+    world.advance(5 * SECOND)
+    assert len(retried(world)) == WAVE
+    assert leader.bottleneck is None
 
 
 def test_fires_that_keep_a_node_busy_do_not_starve_retries() -> None:

@@ -46,11 +46,7 @@ def _serve_line(scheduler: SchedulerState, step: Step, line: RetryLine, now: Tim
         if execution is None or not (execution.state is ExecutionState.QUEUED or execution.is_unsent):
             scheduler.due_retries.remove_first(line)  # It has ended while it waited.
             continue
-        if scheduler.must_retries_wait(line):
-            if line.node in scheduler.load.busy.nodes:
-                scheduler.load.note_throttled()
-            return
-        if not step.has_room(4, scheduler.runs.of_execution(key)):
+        if scheduler.must_retries_wait(line) or not step.has_room(4, scheduler.runs.of_execution(key)):
             return
         scheduler.due_retries.remove_first(line)
         scheduler.inbox.resend.pop(key, None)  # If its node has just reconnected, it must not get the retry twice.

@@ -142,9 +142,9 @@ class Load:
         self._stuck_runs: dict[str, int] = {}
         self._stuck_checked_at: TimeNs = 0
         self.since: TimeNs = 0
-        """Since when every step has left due fires or a burst of triggers undecided, or 0."""
+        """Since when every step has left due fires, retries or a burst of triggers waiting, or 0."""
         self.held_by: Bottleneck | None = None
-        """Why the last step left them undecided although it had room for them."""
+        """Why the last step left them waiting although it had room for them."""
         self._throttling_since: TimeNs = 0
         self._throttled_at: TimeNs = 0
         self._backlog_turns = 0.0
@@ -273,14 +273,14 @@ class Load:
         return len(queue.dequeued) < MIN_NODE_QUEUE_DISPATCHES or queue.dequeued[0] <= queue.total_starts
 
     def note_throttled(self) -> None:
-        """Note that queued runs or retries are waiting for room on a node."""
+        """Note that queued runs are waiting for room on a node."""
         if not self.is_throttling(self._now):
             self._throttling_since = self._now
         self._throttled_at = self._now
 
     def is_throttling(self, now: TimeNs) -> bool:
-        """Return whether queued runs or retries have recently waited for busy nodes. Short gaps don't count, because a
-        commit can take seconds, and a node's line is empty while its jobs are tried."""
+        """Return whether queued runs have recently waited for busy nodes. Short gaps don't count, because a commit can
+        take seconds, and a node's line is empty while its jobs are tried."""
         return now - self._throttled_at <= STALL_NS
 
     def throttling_duration(self, now: TimeNs) -> DurationNs:
@@ -295,7 +295,7 @@ class Load:
             self.swamped.nodes.add(node)
 
     def finish_step(self, *, has_leftovers: bool, held_by: Bottleneck | None) -> None:
-        """Note whether the step leaves due fires or a burst of triggers undecided."""
+        """Note whether the step leaves due fires, retries or a burst of triggers waiting."""
         self.since = (self.since or self._now) if has_leftovers else 0
         if held_by is Bottleneck.NODES and self.busy.bottleneck is None and self._find_output_excess(1):
             held_by = Bottleneck.HISTORY  # More nodes would not help.

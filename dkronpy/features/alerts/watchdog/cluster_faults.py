@@ -28,6 +28,7 @@ CHANNEL_ALARM_DELAY_SECONDS: Final = 900.0
 BEHIND_ALARM: Final = "behind"
 BEHIND_ALARM_DELAY_SECONDS: Final = 60.0
 """A burst of fires that is worked off sooner is only a warning."""
+MAX_WAITING_DELETIONS: Final = 10_000
 LONG_PAUSE_NS: Final = DAY
 
 MAX_LISTED_NAMES: Final = 5
@@ -93,6 +94,14 @@ def cluster_checks(host: FeatureHost) -> list[ClusterCheck]:
             resolved_text="The cluster has caught up",
         ),
         ClusterCheck(
+            name="deletions",
+            description=f"More than {MAX_WAITING_DELETIONS:,} finished one-time jobs or deleted jobs are waiting to be "
+            "removed from the store and the history.",
+            page="docs/guides/callbacks.md",
+            probe=lambda: deletion_faults(host),
+            resolved_text="The deletion of finished jobs has caught up",
+        ),
+        ClusterCheck(
             name="pause",
             description="All scheduling has been paused for a day.",
             page="docs/guides/maintenance.md",
@@ -155,9 +164,11 @@ def behind_faults(host: FeatureHost) -> FaultsByAlarm:
         return {}
     if (throttled_seconds := lead.throttling_seconds) > lead.lag_seconds:
         duration = format_approximate_duration(throttled_seconds)
-        amount = f"Queued runs or retries have been waiting for busy nodes for {duration}."
+        amount = f"Queued runs have been waiting for busy nodes for {duration}."
     elif lead.lag_seconds < OVERLOADED_AFTER_NS / SECOND and (waiting := lead.scheduler.triggers.burst.size):
         amount = f"A burst of triggered runs is due, with {waiting:,} yet to start."
+    elif lead.lag_seconds < OVERLOADED_AFTER_NS / SECOND and (waiting := len(lead.scheduler.due_retries)):
+        amount = f"A burst of retries is due, with {waiting:,} yet to start."
     else:
         amount = f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."
     effect = "Urgent jobs and higher priorities go first. Other runs start late, or are recorded as missed."
@@ -165,6 +176,19 @@ def behind_faults(host: FeatureHost) -> FaultsByAlarm:
     details = f"{amount} {_TOO_MANY_RUNS_ADVICE if is_full else _BOTTLENECK_ADVICE[bottleneck]} {effect}"
     title = "The cluster is behind: more runs are due than it can start."
     return {BEHIND_ALARM: Fault(title, details, BEHIND_ALARM_DELAY_SECONDS, updates_alarm=True)}
+
+
+def deletion_faults(host: FeatureHost) -> FaultsByAlarm:
+    lead = host.metrics.leader_view
+    if lead is None or lead.history_unavailable_seconds() > 0:  # That stops all deletions, and has its own alarm.
+        return {}
+    if (waiting := lead.count_waiting_deletions()) <= MAX_WAITING_DELETIONS:
+        return {}
+    amount = f"The records of {waiting:,} finished or deleted jobs are waiting to be removed."
+    effect = "If that number keeps growing, the servers will run out of memory."
+    fix = "Create one-time jobs more slowly, or keep the history in a database or on a faster disk."
+    title = "Finished jobs pile up faster than they can be deleted."
+    return {"deletions": Fault(title, f"{amount} {effect} {fix}", ALARM_DELAY_SECONDS, updates_alarm=True)}
 
 
 def _pause_faults(host: FeatureHost) -> FaultsByAlarm:

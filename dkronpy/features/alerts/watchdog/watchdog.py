@@ -25,6 +25,7 @@ from dkronpy.features.alerts.watchdog.alarms import AlarmReconciler
 from dkronpy.features.alerts.watchdog.cluster_faults import (
     BEHIND_ALARM,
     behind_faults,
+    deletion_faults,
     isolated_server_fault,
     no_leader_fault,
     overdue_fires_fault,
@@ -127,7 +128,7 @@ class Watchdog:
         # A fault has an infinite delay if another fault's alarm covers it.
         of_others = (fault for name, fault in faults.items() if node_of_alarm(name) != self._name)
         self.warnings = [fault.title for fault in of_others if fault.alarm_after_seconds < math.inf]
-        self.warnings += [fault.text for fault in behind_faults(self._host).values()]
+        self.warnings += [fault.text for fault in (behind_faults(self._host) | deletion_faults(self._host)).values()]
         if self._host.mirror.healthy:
             await self._growth.record(time.monotonic())
             for check in self._host.checks.values():

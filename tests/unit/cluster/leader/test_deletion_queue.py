@@ -27,11 +27,13 @@ async def test_jobs_that_do_not_fit_into_a_batch_follow_in_later_batches():
     queue = deletion_queue(batches)
     for name in NAMES:
         queue.delete_job(Job(name))
+    assert queue.count_waiting_jobs() == len(NAMES)
     async with asyncio.timeout(10), asyncio.TaskGroup() as tasks:
         running = tasks.create_task(queue.run())
         deleted = [await batches.get() for _ in range(3)]
         running.cancel()
     assert deleted == [NAMES[:JOBS_PER_BATCH], NAMES[JOBS_PER_BATCH:-1], NAMES[-1:]]
+    assert queue.count_waiting_jobs() == 0
 
 
 def test_a_queued_job_leaves_no_reference_cycle():

@@ -12,6 +12,7 @@ from dkronpy.core.values.units import DAY
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.watchdog.cluster_faults import (
     LONG_PAUSE_NS,
+    MAX_WAITING_DELETIONS,
     channel_delivery_faults,
     cluster_checks,
     overdue_fires_fault,
@@ -23,12 +24,13 @@ NOW = 1_800_000_000 * 10**9
 
 
 def of_cluster(
-    nodes=(), drained=(), failing_members=(), history_away=0.0, pause=None, now=NOW, bottleneck=None
+    nodes=(), drained=(), failing_members=(), history_away=0.0, pause=None, now=NOW, bottleneck=None, deletions=0
 ) -> dict[str, str]:
     mirror = SimpleNamespace(drains=drained, pause=pause and Versioned(pause, 1), table=lambda _: {})
     lead = SimpleNamespace(
         history_unavailable_seconds=lambda: history_away, bottleneck=bottleneck, throttling_seconds=0, lag_seconds=75
     )
+    lead.count_waiting_deletions = lambda: deletions
     lead.scheduler = SimpleNamespace(load=SimpleNamespace(has_too_many_runs=False))
     metrics = SimpleNamespace(leader_view=lead)
     host = fake_host(
@@ -52,6 +54,12 @@ def test_a_cluster_that_is_behind_says_by_how_much_and_what_the_limit_is() -> No
         faults = of_cluster(bottleneck=bottleneck)
         assert faults.keys() == {"behind"}
         assert re.search(rf"1m 15s.*{bottleneck}[^.]* the limit", faults["behind"])
+
+
+def test_finished_jobs_that_pile_up_are_a_fault_unless_the_history_is_away() -> None:
+    assert of_cluster(deletions=MAX_WAITING_DELETIONS) == {}
+    assert "38,500 finished or deleted jobs" in of_cluster(deletions=38_500)["deletions"]
+    assert of_cluster(deletions=38_500, history_away=1.0).keys() == {"history"}
 
 
 def test_a_pause_is_a_fault_once_it_is_long() -> None:
