@@ -252,6 +252,8 @@ class _SocketHandler(SequentialThreadingHandler):
                 connected = self._tls.wrap_socket(connected, server_hostname=hostname)
         except OSError as error:
             self.reasons[name] = error.strerror or str(error)
+            if "ALERT_HANDSHAKE_FAILURE" in self.reasons[name]:  # This alert doesn't name its cause.
+                self.reasons[name] += ": it may require a client certificate"
             raise
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # This reason applies until the session is established, which clears all reasons.

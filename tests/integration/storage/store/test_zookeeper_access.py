@@ -241,7 +241,7 @@ class TestTls:
             ),
             (
                 ZooKeeperStore(StoreAccess([address], ca_file=ca, timeout=1)),
-                "does not answer|certificate|alert handshake failure",
+                "does not answer|certificate",
             ),
         ):
             await fails_to_open(wrong, rf"ZooKeeper.*{address}: .*({why})")
