@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import takewhile
 from typing import Final
 
 from msgspec.structs import replace
@@ -45,6 +46,9 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
 # The commit that ends a run also lists the dependent jobs to trigger, so a change of leader can't lose any. They start
 # in that step if it has room, or else in the next ones. A job that needs several parents collects their runs in
 # `JobState.met`.
+#
+# A trigger takes hundreds of times the memory of a name in that list. So while a parent has too many waiting triggers,
+# its further runs are *parked*: they keep their lists, apart from the important jobs, which come first.
 
 
 def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -> None:
@@ -53,7 +57,7 @@ def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -
         return
     if all(execution.is_recalled for execution in run.last_attempts()):
         return  # The dependents were triggered before the store went back to older data, and would run twice.
-    names = sorted(scheduler.dependents[run.job])
+    names = sorted(scheduler.dependents[run.job], key=lambda name: (not scheduler.names_important_job(name), name))
     run.dependents = tuple(name for name in names if _is_condition_met(scheduler.current(name), run.job, success))
     if run.dependents:
         scheduler.add_ended_run(run)
@@ -69,6 +73,16 @@ def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None
     dependent jobs are adopted, because a job whose parents change forgets which conditions were met."""
     for ended_runs in scheduler.ended_runs.values():
         _start_dependents_of(scheduler, step, ended_runs, now)
+    for name, parked in list(scheduler.parked_runs.items()):
+        while parked and step.has_room(3) and not scheduler.triggers.is_flooded_by(name):
+            run = scheduler.runs[parked[0]]
+            if _awaits_edits(scheduler, run):
+                break
+            _trigger_next(scheduler, step, run, len(run.dependents), now)
+            if not run.dependents:
+                parked.popleft()
+        if not parked:
+            del scheduler.parked_runs[name]
 
 
 def _start_dependents_of(
@@ -77,20 +91,35 @@ def _start_dependents_of(
     postponed: list[tuple[str, int]] = []
     while ended_runs and step.has_room(3):
         run = scheduler.runs[ended_runs[0]]
-        if any(map(scheduler.has_unadopted_edit, run.dependents)):
+        count = len(run.dependents)
+        if run.job in scheduler.parked_runs or scheduler.triggers.is_flooded_by(run.job):
+            count = len([*takewhile(scheduler.names_important_job, run.dependents)])
+        if not count:
+            scheduler.parked_runs.setdefault(run.job, deque()).append(ended_runs.popleft())
+        elif _awaits_edits(scheduler, run):
             postponed.append(ended_runs.popleft())
-            continue
-        parent = as_parent_run(run, scheduler.known_job(run.job))
-        while run.dependents and step.has_room(3):
-            name = run.dependents[0]
-            run.dependents = run.dependents[1:]
-            trigger_dependent(scheduler, step, name, parent, now)
-        step.put_run(run)
-        if not run.dependents:
-            ended_runs.popleft()
-            if run.may_leave_store:
-                remove_from_store(scheduler, step, run)
+        else:
+            _trigger_next(scheduler, step, run, count, now)
+            if not run.dependents:
+                ended_runs.popleft()
     ended_runs.extendleft(reversed(postponed))
+
+
+def _awaits_edits(scheduler: SchedulerState, run: Run) -> bool:
+    return any(map(scheduler.has_unadopted_edit, run.dependents))
+
+
+def _trigger_next(scheduler: SchedulerState, step: Step, run: Run, count: int, now: TimeNs) -> None:
+    """Trigger up to `count` of the run's remaining dependent jobs, while the step has room."""
+    parent = as_parent_run(run, scheduler.known_job(run.job))
+    for name in run.dependents[:count]:
+        if not step.has_room(3):
+            break
+        run.dependents = run.dependents[1:]
+        trigger_dependent(scheduler, step, name, parent, now)
+    step.put_run(run)
+    if run.may_leave_store:
+        remove_from_store(scheduler, step, run)
 
 
 def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: ParentRun, now: TimeNs) -> None:
@@ -170,7 +199,7 @@ class ParentThrottle:
         if may_be_late(job) and not scheduler.is_important(job):
             is_ahead = scheduler.is_ahead_of_dependents(job.name) or (can_wait and triggers.has_many_chained)
         elif triggers.burst.has_dependents_of(job.name):
-            is_ahead = triggers.is_flooded_by(job.name, self._untriggered)
+            is_ahead = self._is_flooding(job.name)
         else:
             return False
         return is_ahead or not self._count_free_runs(job.name)
@@ -181,9 +210,12 @@ class ParentThrottle:
         scheduler = self.scheduler
         if name not in scheduler.dependents or self._holds_up_chain(name):
             return sys.maxsize
-        if self._untriggered >= MAX_CHAINED_TRIGGERS or scheduler.triggers.is_flooded_by(name, self._untriggered):
+        if self._untriggered >= MAX_CHAINED_TRIGGERS or self._is_flooding(name):
             return 0
         return self._count_free_runs(name)
+
+    def _is_flooding(self, name: str) -> bool:
+        return name in self.scheduler.parked_runs or self.scheduler.triggers.is_flooded_by(name, self._untriggered)
 
     def _holds_up_chain(self, name: str) -> bool:
         """Return whether a chain may be waiting for the job's backlog. If an edit has reversed that chain, holding the
@@ -209,4 +241,7 @@ class ParentThrottle:
         return {name for run in self._ended_runs() for name in run.dependents}
 
     def _ended_runs(self) -> Iterator[Run]:
-        return (self.scheduler.runs[key] for keys in self.scheduler.ended_runs.values() for key in keys)
+        """Yield the runs that are about to trigger their dependents, including each job's oldest parked run."""
+        scheduler = self.scheduler
+        yield from (scheduler.runs[key] for keys in scheduler.ended_runs.values() for key in keys)
+        yield from (scheduler.runs[keys[0]] for keys in scheduler.parked_runs.values())

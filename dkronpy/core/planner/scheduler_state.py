@@ -114,6 +114,8 @@ class SchedulerState(JobDefinitions):
         """Backfills that have not ended, by job."""
         self.ended_runs = {True: deque[tuple[str, int]](), False: deque[tuple[str, int]]()}
         """Finished runs whose dependent jobs have yet to be triggered, by whether any of those is important."""
+        self.parked_runs: dict[str, deque[tuple[str, int]]] = {}
+        """Such runs by job, oldest first, if they have to wait because the job has made too many triggers."""
         self.unarchived: list[Execution] = []
         """Results that the previous leader may not have written to the history."""
         self.digest_positions: dict[str, DigestPosition] = {}
@@ -237,7 +239,8 @@ class SchedulerState(JobDefinitions):
             times.append(check)
         if self.triggers.burst.size:
             times.append(self.load.next_look)
-        if self.queue.throttled or self.due_retries or self.backlogs or (self.backfills and self.load.busy):
+        has_held_work = self.queue.throttled or self.due_retries or self.backlogs or self.parked_runs
+        if has_held_work or (self.backfills and self.load.busy):
             times.append(now + POLL_INTERVAL_NS)
         if inbox.started:
             times.append(next(iter(inbox.started.values())).at + inbox.start_report_delay)
@@ -290,8 +293,10 @@ class SchedulerState(JobDefinitions):
 
     def add_ended_run(self, run: Run) -> None:
         """Note that the run's dependent jobs have to be triggered."""
-        is_important = any(map(self.is_important, filter(None, map(self.jobs.get, run.dependents))))
-        self.ended_runs[is_important].append((run.job, run.group))
+        self.ended_runs[any(map(self.names_important_job, run.dependents))].append((run.job, run.group))
+
+    def names_important_job(self, name: str) -> bool:
+        return (job := self.jobs.get(name)) is not None and self.is_important(job)
 
     def is_ahead_of_dependents(self, name: str) -> bool:
         """Return whether further runs of the job should wait, because the dependent jobs of earlier runs have yet to

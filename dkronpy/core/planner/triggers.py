@@ -94,8 +94,7 @@ def _find_line(scheduler: SchedulerState, name: str, group: int) -> tuple[str, L
 
 
 def _add_to_burst(scheduler: SchedulerState, name: str, kind: LineKind, trigger: tuple[str, int]) -> None:
-    job = scheduler.jobs.get(trigger[0])
-    scheduler.triggers.burst.add(name, kind, trigger, is_important=job is not None and scheduler.is_important(job))
+    scheduler.triggers.burst.add(name, kind, trigger, is_important=scheduler.names_important_job(trigger[0]))
 
 
 def start_burst(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:

@@ -106,8 +106,12 @@ def test_each_step_runs_once_after_its_own_parents(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", seeds(4, full=200))
-def test_steps_that_wait_in_a_burst_still_find_their_own_parents(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("limit", [1, trigger_table.MAX_CHAINED_TRIGGERS])
+def test_steps_that_wait_in_a_burst_still_find_their_own_parents(
+    seed: int, limit: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     rng = random.Random(seed)
+    monkeypatch.setattr(trigger_table, "MAX_CHAINED_TRIGGERS", limit)
     monkeypatch.setattr(trigger_table, "MIN_BURST_TRIGGERS", 1)
     monkeypatch.setattr(Congestion, "slows", lambda *_: rng.random() < 0.6)
     play(seed).check()

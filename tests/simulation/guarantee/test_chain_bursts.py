@@ -196,6 +196,34 @@ def test_parents_do_not_catch_up_faster_than_the_leader_triggers_dependents(monk
     assert len(world.delays("step-")) > 1000
 
 
+@pytest.mark.parametrize("limit", ["node", "history", "leader"])
+def test_runs_that_end_together_make_triggers_only_up_to_the_limit(monkeypatch: pytest.MonkeyPatch, limit: str) -> None:
+    limit_triggers(monkeypatch, 200)
+    world = limited_by(limit)
+    world.duration = DAY
+    add_family(world, replace(PARENT, tags={"node": "n2"}, expires_at=world.now + 50 * SECOND), 30)
+    world.put(Job("x-urgent", 0, parent_job="parent", notify=URGENT, tags={"node": "n2"}))
+    add_family(world, replace(PARENT, name="small", starts_at=world.now + 60 * SECOND), 1)
+    world.advance(55 * SECOND)
+    world.duration = TICK
+    world.nodes["n2"].running = dict.fromkeys(world.nodes["n2"].running, world.now)
+    most_triggers = 0
+    for second in range(20):
+        world.advance(SECOND)
+        most_triggers = max(most_triggers, len(world.store.triggers))
+        if second == 10:
+            world.crash()
+            world.take_lead()
+    assert 200 <= most_triggers < 500  # The runs have 1,500 dependents.
+    assert len(world.delays("x-urgent")) == len(world.delays("parent")) >= 49
+    assert len(world.delays("step-small")) >= 12
+    world.speed_up()
+    world.advance(20 * SECOND)
+    world.finish()
+    assert not world.store.runs
+    assert {count for name, count in successes(world).items() if "parent" in name} == {len(world.delays("parent"))}
+
+
 def test_a_leader_sleeps_while_a_backlog_waits_for_its_turn() -> None:
     world = limited_by("nothing")
     world.duration = DAY

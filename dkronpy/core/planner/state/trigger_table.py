@@ -146,7 +146,7 @@ class TriggerTable:
         """Whether so many chained triggers are waiting that further ones belong in the burst."""
         return self._chained_count >= MIN_BURST_TRIGGERS
 
-    def is_flooded_by(self, parent: str, upcoming: int) -> bool:
+    def is_flooded_by(self, parent: str, upcoming: int = 0) -> bool:
         """Return whether the chained triggers reach their limit together with the `upcoming` ones, and the job's runs
         have made a substantial share of them."""
         line = self.burst.lines.get((parent, LineKind.DEPENDENTS))
