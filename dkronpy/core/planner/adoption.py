@@ -74,7 +74,7 @@ def _find_pressing_backlogs(scheduler: SchedulerState, limit: int) -> list[str]:
 
 
 def _adopt_unless_late(scheduler: SchedulerState, step: Step, parents: ParentThrottle, name: str, now: TimeNs) -> bool:
-    """Adopt a job's new edits whatever the load is. Return whether the step can go on with another job.
+    """Adopt a job's new edits even if the cluster is busy. Return whether the step can go on with another job.
 
     A job that is late already is left to `_catch_up`, so that it doesn't delay the edits of jobs that are on time."""
     while name in scheduler.backlogs and step.has_room(3):
@@ -143,8 +143,7 @@ def _allow_portion(scheduler: SchedulerState, parents: ParentThrottle, name: str
 def _decide_portion(
     scheduler: SchedulerState, step: Step, name: str, span: BacklogSpan, edits: Sequence[Edit], now: TimeNs, size: int
 ) -> list[Decision]:
-    """Make up to `size` decisions on the span's oldest fires, record the progress in the job's state, and return
-    them."""
+    """Return up to `size` decisions on the span's oldest fires, and record the progress in the job's state."""
     limit = min(step.max_changes - step.changes - 1, size)
     decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit)
     for count, decision in enumerate(decisions, 1):

@@ -75,10 +75,11 @@ def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None
         _start_dependents_of(scheduler, step, ended_runs, now)
     for name, parked in list(scheduler.parked_runs.items()):
         while parked and step.has_room(3) and not scheduler.triggers.is_flooded_by(name):
-            run = scheduler.runs[parked[0]]
+            key, parked_at = parked[0]
+            run = scheduler.runs[key]
             if _awaits_edits(scheduler, run):
                 break
-            _trigger_next(scheduler, step, run, len(run.dependents), now)
+            _trigger_next(scheduler, step, run, len(run.dependents), parked_at)
             if not run.dependents:
                 parked.popleft()
         if not parked:
@@ -95,7 +96,7 @@ def _start_dependents_of(
         if run.job in scheduler.parked_runs or scheduler.triggers.is_flooded_by(run.job):
             count = len([*takewhile(scheduler.names_important_job, run.dependents)])
         if not count:
-            scheduler.parked_runs.setdefault(run.job, deque()).append(ended_runs.popleft())
+            scheduler.parked_runs.setdefault(run.job, deque()).append((ended_runs.popleft(), now))
         elif _awaits_edits(scheduler, run):
             postponed.append(ended_runs.popleft())
         else:
@@ -109,20 +110,21 @@ def _awaits_edits(scheduler: SchedulerState, run: Run) -> bool:
     return any(map(scheduler.has_unadopted_edit, run.dependents))
 
 
-def _trigger_next(scheduler: SchedulerState, step: Step, run: Run, count: int, now: TimeNs) -> None:
-    """Trigger up to `count` of the run's remaining dependent jobs, while the step has room."""
+def _trigger_next(scheduler: SchedulerState, step: Step, run: Run, count: int, at: TimeNs) -> None:
+    """Trigger up to `count` of the run's remaining dependent jobs, while the step has room. Pauses and calendars judge
+    the triggers by the time `at`."""
     parent = as_parent_run(run, scheduler.known_job(run.job))
     for name in run.dependents[:count]:
         if not step.has_room(3):
             break
         run.dependents = run.dependents[1:]
-        trigger_dependent(scheduler, step, name, parent, now)
+        trigger_dependent(scheduler, step, name, parent, at)
     step.put_run(run)
     if run.may_leave_store:
         remove_from_store(scheduler, step, run)
 
 
-def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: ParentRun, now: TimeNs) -> None:
+def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: ParentRun, at: TimeNs) -> None:
     """Trigger a dependent job because a parent's run has met its condition. If other parents have yet to meet theirs,
     store the run in the job's state until then."""
     job = scheduler.jobs.get(name)
@@ -133,7 +135,7 @@ def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: 
     sides = [run for run in parent.chain.side_runs if run.job in needed]
     state = scheduler.state(name)
     if dependency.needs_only_one_parent:
-        _add_trigger(scheduler, step, name, [parent], inherit_chain([Cycle([with_side_runs(parent, sides)])]), now)
+        _add_trigger(scheduler, step, name, [parent], inherit_chain([Cycle([with_side_runs(parent, sides)])]), at)
     elif scheduler.hold.active:
         # Another cluster is scheduling, and only that one knows the other parents' runs.
         step.set_state(scheduler.states, name, replace(state, met=(*state.met, parent)))
@@ -149,17 +151,17 @@ def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: 
         step.set_state(scheduler.states, name, replace(state, met=met))
         if cycles:
             runs = {run.job: run for cycle in cycles for run in cycle.runs}
-            _add_trigger(scheduler, step, name, [runs[each] for each in dependency.names], inherit_chain(cycles), now)
+            _add_trigger(scheduler, step, name, [runs[each] for each in dependency.names], inherit_chain(cycles), at)
 
 
 def _add_trigger(
-    scheduler: SchedulerState, step: Step, name: str, parents: Sequence[ParentRun], chain: ChainContext, now: TimeNs
+    scheduler: SchedulerState, step: Step, name: str, parents: Sequence[ParentRun], chain: ChainContext, at: TimeNs
 ) -> None:
     runs = fit_into_record([*(replace(run, chain=NO_CHAIN) for run in parents), *chain.side_runs])
     chain = replace(chain, side_runs=runs[len(parents) :])
     by = ", ".join(f"{run.job}/{run.group}" for run in parents)
-    record = TriggerRecord(now, Trigger.PARENT, by, parents=runs[: len(parents)], chain=chain)
-    group = scheduler.unused_run_id(name, now)
+    record = TriggerRecord(at, Trigger.PARENT, by, parents=runs[: len(parents)], chain=chain)
+    group = scheduler.unused_run_id(name, scheduler.now)
     step.put_trigger(name, group, record)
     scheduler.add_trigger(name, group, record)
     scheduler.triggers.own.add((name, group))
@@ -244,4 +246,6 @@ class ParentThrottle:
         """Yield the runs that are about to trigger their dependents, including each job's oldest parked run."""
         scheduler = self.scheduler
         yield from (scheduler.runs[key] for keys in scheduler.ended_runs.values() for key in keys)
-        yield from (scheduler.runs[keys[0]] for keys in scheduler.parked_runs.values())
+        for parked in scheduler.parked_runs.values():
+            key, _ = parked[0]
+            yield scheduler.runs[key]

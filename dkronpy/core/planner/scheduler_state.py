@@ -114,8 +114,8 @@ class SchedulerState(JobDefinitions):
         """Backfills that have not ended, by job."""
         self.ended_runs = {True: deque[tuple[str, int]](), False: deque[tuple[str, int]]()}
         """Finished runs whose dependent jobs have yet to be triggered, by whether any of those is important."""
-        self.parked_runs: dict[str, deque[tuple[str, int]]] = {}
-        """Such runs by job, oldest first, if they have to wait because the job has made too many triggers."""
+        self.parked_runs: dict[str, deque[tuple[tuple[str, int], TimeNs]]] = {}
+        """Such runs that wait because their job has made too many triggers, by job, each with its time of parking."""
         self.unarchived: list[Execution] = []
         """Results that the previous leader may not have written to the history."""
         self.digest_positions: dict[str, DigestPosition] = {}

@@ -131,8 +131,13 @@ def test_many_urgent_parents_with_few_dependents_each_stay_within_the_limit(monk
     assert 50 <= most_triggers < 350  # Without the limit, there would be 1,700.
 
 
-def count_waiting_dependents(world: SlowWorld) -> int:
-    return len(world.store.triggers) + sum(len(record.children) for record in world.store.runs.values())
+def watch_waiting_dependents(world: SlowWorld, seconds: int) -> int:
+    """Let time pass, and return the largest number of dependent jobs that were waiting to start."""
+    most = 0
+    for _ in range(seconds):
+        world.advance(SECOND)
+        most = max(most, len(world.store.triggers) + sum(len(run.children) for run in world.store.runs.values()))
+    return most
 
 
 def let_fires_pile_up(world: SlowWorld, cause: str) -> None:
@@ -165,11 +170,7 @@ def test_a_parent_catches_up_only_as_fast_as_its_dependents(
     add_family(world, replace(PARENT, schedule="*/5 * * * * *", catchup=catchup, tags={"node": "n2"}, **fields), 30)
     world.advance(3 * SECOND)
     let_fires_pile_up(world, cause)
-    most_waiting = 0
-    for _ in range(15):
-        world.advance(SECOND)
-        most_waiting = max(most_waiting, count_waiting_dependents(world))
-    assert most_waiting < 350  # The overdue fires have 1,800 dependents.
+    assert watch_waiting_dependents(world, 15) < 350  # The overdue fires have 1,800 dependents.
     assert len(world.delays("step-")) > 250
     world.speed_up()
     world.advance(40 * SECOND)
@@ -188,11 +189,7 @@ def test_parents_do_not_catch_up_faster_than_the_leader_triggers_dependents(monk
     world.advance(3 * SECOND)
     world.steps, world.max_parts = 1, 40
     let_fires_pile_up(world, "downtime")
-    most_waiting = 0
-    for _ in range(60):
-        world.advance(SECOND)
-        most_waiting = max(most_waiting, count_waiting_dependents(world))
-    assert most_waiting < 2000  # The overdue fires have 24,000 dependents.
+    assert watch_waiting_dependents(world, 60) < 2000  # The overdue fires have 24,000 dependents.
     assert len(world.delays("step-")) > 1000
 
 
@@ -217,6 +214,8 @@ def test_runs_that_end_together_make_triggers_only_up_to_the_limit(monkeypatch: 
     assert 200 <= most_triggers < 500  # The runs have 1,500 dependents.
     assert len(world.delays("x-urgent")) == len(world.delays("parent")) >= 49
     assert len(world.delays("step-small")) >= 12
+    assert world.scheduler.parked_runs
+    world.pause(True)  # It doesn't apply to the dependents of runs that ended before it.
     world.speed_up()
     world.advance(20 * SECOND)
     world.finish()

@@ -47,7 +47,7 @@ def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottl
         return None
     is_adopting = scheduler.has_pending_adoption
     is_busy_with_backlog = scheduler.load.busy and (is_adopting or scheduler.due_retries)
-    may_hold_some = scheduler.triggers.has_many_chained or is_busy_with_backlog
+    may_hold_some = scheduler.triggers.has_many_chained or scheduler.has_held_backlog or is_busy_with_backlog
     if timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS or may_hold_some:
         return _Turns(scheduler, step, now, is_adopting, ParentThrottle(scheduler)).take()
     return None if is_adopting else _decide_in_order(scheduler, step, now)
