@@ -48,7 +48,7 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
 # `JobState.met`.
 #
 # A trigger takes hundreds of times the memory of a name in that list. So while a parent has too many waiting triggers,
-# its further runs are *parked*: they keep their lists, apart from the important jobs, which come first.
+# its further runs are *parked*: they trigger only the important jobs, which are listed first, and the others wait.
 
 
 def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -> None:
@@ -207,8 +207,8 @@ class ParentThrottle:
         return is_ahead or not self._count_free_runs(job.name)
 
     def count_backlog_runs(self, name: str) -> int:
-        """Return how many of the job's past fires or queued runs may start now. These stop only when the triggers are
-        at their limit, because the job's edits and new runs wait behind them."""
+        """Return how many of the job's past fires or queued runs may start now. They are paced, but only held back
+        entirely when the triggers are at their limit, because the job's edits and new runs wait behind them."""
         scheduler = self.scheduler
         if name not in scheduler.dependents or self._holds_up_chain(name):
             return sys.maxsize
@@ -229,7 +229,7 @@ class ParentThrottle:
         """Return how many more runs the parent may start in the current interval."""
         scheduler = self.scheduler
         runs = (scheduler.runs[name, group] for group in scheduler.runs.in_flight.get(name, ()))
-        just_started = sum(scheduler.now - run.started_at < PARENT_CATCHUP_INTERVAL_NS for run in runs)
+        just_started = sum(scheduler.now - run.dispatched_at < PARENT_CATCHUP_INTERVAL_NS for run in runs)
         return max(math.ceil(MIN_BURST_TRIGGERS / len(scheduler.dependents[name])) - just_started, 0)
 
     @cached_property
@@ -239,7 +239,7 @@ class ParentThrottle:
 
     @cached_property
     def _next_steps(self) -> set[str]:
-        """The names of those jobs."""
+        """The names of the dependent jobs that have yet to be triggered."""
         return {name for run in self._ended_runs() for name in run.dependents}
 
     def _ended_runs(self) -> Iterator[Run]:

@@ -125,7 +125,7 @@ class Run:
         return self.first.decided
 
     @property
-    def started_at(self) -> TimeNs:
+    def dispatched_at(self) -> TimeNs:
         """When the leader dispatched the run. That is later than `decided_at` if the run was queued."""
         return max(self.first.decided, self.first.not_before)
 

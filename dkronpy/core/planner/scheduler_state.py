@@ -115,7 +115,7 @@ class SchedulerState(JobDefinitions):
         self.ended_runs = {True: deque[tuple[str, int]](), False: deque[tuple[str, int]]()}
         """Finished runs whose dependent jobs have yet to be triggered, by whether any of those is important."""
         self.parked_runs: dict[str, deque[tuple[tuple[str, int], TimeNs]]] = {}
-        """Such runs that wait because their job has made too many triggers, by job, each with its time of parking."""
+        """The ended runs of each job that has too many waiting triggers, with the time at which each was parked."""
         self.unarchived: list[Execution] = []
         """Results that the previous leader may not have written to the history."""
         self.digest_positions: dict[str, DigestPosition] = {}

@@ -187,7 +187,7 @@ def deletion_faults(host: FeatureHost) -> FaultsByAlarm:
     amount = f"The records of {waiting:,} finished or deleted jobs are waiting to be removed."
     effect = "If that number keeps growing, the servers will run out of memory."
     fix = "Create one-time jobs more slowly, or keep the history in a database or on a faster disk."
-    title = "Finished jobs pile up faster than they can be deleted."
+    title = "Finished jobs are piling up, because they can't be deleted fast enough."
     return {"deletions": Fault(title, f"{amount} {effect} {fix}", ALARM_DELAY_SECONDS, updates_alarm=True)}
 
 
