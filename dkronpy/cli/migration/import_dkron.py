@@ -96,15 +96,14 @@ def import_dkron(context: CommandContext, arguments: Namespace) -> ExitCode:
     source: str = arguments.source
 
     def read() -> DkronDump:
-        if source.startswith(("http://", "https://")):
-            if arguments.executions:  # Release 0.3.0 accepts the option here, so it is no error.
-                context.warn("warning: --executions is ignored, because a running Dkron has its own executions")
-            with ProgressLine("reading the executions of job") as progress:
-                return read_server(source, context.certificates, progress.update)
-        if not Path(source).is_dir():
+        is_url = source.startswith(("http://", "https://"))
+        if not is_url and not Path(source).is_dir():
             return read_json(Path(source), arguments.executions)
         if arguments.executions:
-            raise ValueError("--executions only works with a file of jobs: a data directory has its own executions")
+            raise ValueError("--executions needs a file of jobs: a server or data directory has its own executions")
+        if is_url:
+            with ProgressLine("reading the executions of job") as progress:
+                return read_server(source, context.certificates, progress.update)
         return read_data_dir(Path(source)).dump
 
     return _import_dump(context, arguments, read)

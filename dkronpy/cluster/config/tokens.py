@@ -57,8 +57,6 @@ def read_tokens(path: Path) -> TokenFile:
     except OSError as error:
         return TokenFile((), (f"{path}: can't be read: {error.strerror}",), ())
     tokens: dict[bytes, FileToken] = {}
-    earlier: dict[bytes, FileToken | None] = {}
-    """The tokens as version 0.1 read them, where that differs. None marks a duplicate, which 0.1 rejected."""
     problems: list[str] = []
     warnings: list[str] = []
     mode = stat.S_IMODE(status.st_mode)
@@ -77,7 +75,7 @@ def read_tokens(path: Path) -> TokenFile:
             continue
         if line is None:
             continue
-        token = _make_token(line, line.token, number)
+        token = FileToken(line.scope, line.name or f"token-{number}", hashlib.sha256(line.token.encode()).digest())
         if token.digest in lines:
             problems.append(f"{where}: same token as in line {lines[token.digest]}: remove one")
             continue
@@ -88,15 +86,9 @@ def read_tokens(path: Path) -> TokenFile:
             if len(line.name) >= _MIN_TOKEN_CHARS:
                 fix = "the token is shorter than its name, which logs contain: write the token first"
             warnings.append(f"{where}: {fix}")
-        if line.hint:
-            warnings.append(f"{where}: {line.hint}")
-        if line.earlier:
-            old = _make_token(line, line.earlier, number)
-            earlier[old.digest] = None if old.digest in earlier else old
     if not tokens and not problems:
         problems.append(f"{path}: contains no tokens: {_FORMAT_HINT}")
-    still_valid = (old for old in earlier.values() if old is not None and old.digest not in tokens)
-    return TokenFile((*tokens.values(), *still_valid), tuple(problems), tuple(warnings))
+    return TokenFile(tuple(tokens.values()), tuple(problems), tuple(warnings))
 
 
 def find_write_token(text: str) -> str:
@@ -109,26 +101,11 @@ class _TokenLine(NamedTuple):
     scope: TokenScope
     token: str
     name: str
-    earlier: str = ""
-    """The token that version 0.1 read in this line, if it differs and clients may still use it."""
-    hint: str = ""
-    """What to change in the line."""
-
-
-def _make_token(line: _TokenLine, text: str, number: int) -> FileToken:
-    return FileToken(line.scope, line.name or f"token-{number}", hashlib.sha256(text.encode()).digest())
 
 
 def _parse_line(text: str) -> _TokenLine | None:
-    """Parse a line; return None if it is empty. Raises ValueError, which never shows the token.
-
-    In version 0.1, a token ended at its first `#`, and quotes belonged to it."""
+    """Parse a line; return None if it is empty. Raises ValueError, which never shows the token."""
     words = [word for word in _WORD_PATTERN.findall(text) if not word.startswith("#")]
-    legacy_words = text.partition("#")[0].split()
-    hint = ""
-    if len(words) > 3 and 2 <= len(legacy_words) <= 3:
-        words = legacy_words
-        hint = "put a blank before the # of a comment"
     if not words:
         return None
     if words[0].lower() not in tuple(TokenScope):
@@ -137,17 +114,7 @@ def _parse_line(text: str) -> _TokenLine | None:
     token, name, *rest = *map(_unquote, words[1:]), "", ""
     if not token or not (token.isascii() and token.isprintable()) or " " in token or any(rest):
         raise ValueError("after the scope, write a token of ASCII characters and at most one name")
-    line = _TokenLine(TokenScope(words[0].lower()), token, name, hint=hint)
-    if token != words[1]:
-        return line._replace(earlier="" if "#" in token else words[1])
-    old = legacy_words[1]
-    if old == token:
-        return line
-    hint = "the # is part of the token: put a blank before it if it starts a comment"
-    if len(old) < _MIN_TOKEN_CHARS:
-        return line._replace(hint=f"{hint}. The part before the # is no longer accepted as a token")
-    hint += ". The part before the # is still accepted, too: put the token in quotes to stop that"
-    return line._replace(earlier=old, hint=hint)
+    return _TokenLine(TokenScope(words[0].lower()), token, name)
 
 
 def _unquote(word: str) -> str:

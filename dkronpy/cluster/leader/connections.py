@@ -95,7 +95,7 @@ def find_available_executors(executors_by_node: ExecutorsByNode, members: Sequen
 FIRST_RETRY_SECONDS = 0.1
 MAX_RETRY_SECONDS = 1.0
 MAX_NODE_FRAME_BYTES = 32 << 20
-"""A node lists all of its executions in a single message, which in release 0.1 also includes their results."""
+"""A node lists all of its executions in a single message."""
 CONNECT_TIMEOUT_SECONDS = 3.0
 """Without this limit, TCP would retry less and less often, and notice late that a node is back."""
 

@@ -21,14 +21,14 @@ from dkronpy.core.values.scalars import as_bool, as_choice, as_text, describe_ty
 from dkronpy.core.values.units import format_duration, format_size, parse_bytes, parse_duration
 
 _Converters = Mapping[str, Callable[[Any], Any]]
-_PORTABLE_DURATION_PATTERN: Final = re.compile(r"(?:(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[nuµμm]?s|[mhd]))+|0")
-_PORTABLE_SIZE_PATTERN: Final = re.compile(r"\s*[0-9]{1,15}(?:\.[0-9]{1,9})?\s*[KMGT]?B\s*", re.IGNORECASE | re.ASCII)
-"""The durations and sizes that 0.1.0 reads."""
+_PLAIN_DURATION_PATTERN: Final = re.compile(r"(?:(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[nuµμm]?s|[mhd]))+|0")
+_PLAIN_SIZE_PATTERN: Final = re.compile(r"\s*[0-9]{1,15}(?:\.[0-9]{1,9})?\s*[KMGT]?B\s*", re.IGNORECASE | re.ASCII)
+"""Durations and sizes that are stored as they were written. Others, such as `5 min`, are stored in the usual form."""
 
 
 def options_as_text(data: object) -> tuple[object, list[tuple[str, str]]]:
     """Return a job's JSON object with the options of its executor and processors as text, and the problems as (field,
-    message). Options with a problem are left out. Texts that every release reads stay as they are."""
+    message). Options with a problem are left out. Texts in the usual form stay as they are."""
     if not isinstance(data, dict):
         return data, []
     job: dict[str, Any] = data
@@ -81,7 +81,7 @@ def _convert_boolean(value: Any) -> Any:
 
 @functools.lru_cache(4096)
 def _duration_text(text: str) -> str:
-    return text if not text or _PORTABLE_DURATION_PATTERN.fullmatch(text) else format_duration(parse_duration(text))
+    return text if not text or _PLAIN_DURATION_PATTERN.fullmatch(text) else format_duration(parse_duration(text))
 
 
 def _convert_duration(value: Any) -> Any:
@@ -90,14 +90,14 @@ def _convert_duration(value: Any) -> Any:
 
 
 def _convert_seconds(value: Any) -> Any:
-    """Convert a duration, but keep a bare number, which every release reads as seconds for these options."""
+    """Convert a duration, but keep a bare number, which means seconds for these options."""
     text = as_text(value)
     return text if isinstance(text, str) and text.isdigit() else _convert_duration(text)
 
 
 def _convert_size(value: Any) -> Any:
     text = as_text(value)
-    if not isinstance(text, str) or not text or _PORTABLE_SIZE_PATTERN.fullmatch(text):
+    if not isinstance(text, str) or not text or _PLAIN_SIZE_PATTERN.fullmatch(text):
         return text
     return format_size(parse_bytes(text))
 

@@ -112,7 +112,7 @@ class TriggerDirectory:
 
     def claim(self, file: UnclaimedFile, node: str, number: int) -> ClaimedFile | None:
         """Claim a file. Returns None if another server was faster."""
-        suffix = ".json" if file.name.endswith(".json") else ".yaml"  # releases before 0.2.0 know no other
+        suffix = ".json" if file.name.endswith(".json") else ".yaml"
         claim = ClaimedFile(file.job, node, number, suffix)
         try:
             with self._open_job_dir(file.job) as directory:

@@ -1,4 +1,4 @@
-"""Reads a cluster's jobs and past executions for `dkron replay`, through the API of any release since 0.1.0."""
+"""Reads a cluster's jobs and past executions for `dkron replay`, through the API."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Final

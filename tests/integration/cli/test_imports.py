@@ -185,7 +185,7 @@ def test_a_file_of_executions_is_not_silently_ignored(dkron: Dkron) -> None:
         old.on("GET", "/v1/jobs", [])
         process = dkron.start("import", "dkron", old.url, "--executions", "runs.json")
         _, errors = process.communicate(timeout=60)
-    assert (process.returncode, "--executions is ignored" in errors) == (0, True)
+    assert (process.returncode > 0, "--executions needs a file" in errors) == (True, True)
 
 
 @pytest.mark.parametrize("ephemeral", [True, False])

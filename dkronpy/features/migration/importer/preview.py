@@ -15,7 +15,7 @@ from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import compile_schedule
-from dkronpy.core.schedule import describe_fire, local_zone
+from dkronpy.core.schedule import describe_fire
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
@@ -81,9 +81,8 @@ class FirePreviewer:
     def __init__(self, client: Client, now: TimeNs) -> None:
         self._client = client
         self._now = now
-        self._server_zone = client.index()["agent"].get("timezone", "")
-        self.zone: Final = self._server_zone or local_zone()
-        """The time zone of jobs that have none. A server of release 0.1 doesn't report its own."""
+        self.zone: Final[str] = client.index()["agent"]["timezone"]
+        """The time zone of jobs that have none."""
         self._cache: dict[tuple[str, ...], list[PreviewFire]] = {}
         """The computed fires by schedule and time zone, which many jobs share."""
         self._exclusions: Exclusions | None = None
@@ -103,7 +102,7 @@ class FirePreviewer:
         return self._cache[key]
 
     def _compute_fires(self, job: Job) -> list[PreviewFire]:
-        if self._exclusions is None or not (job.timezone or self._server_zone):
+        if self._exclusions is None:
             document = job.to_document()
             timing = {key: document[key] for key in ("name", *TIMING_FIELDS)}
             preview = self._client.preview(timing, count=PREVIEW_FIRE_COUNT)

@@ -83,8 +83,7 @@ class MismatchCause(StrEnum):
 
 
 class Mismatch(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A difference at a fire here, or at a run that only the old scheduler had. The kinds `DEFINITION` and `FAILURE`
-    must not be stored, because releases up to 0.3.0 can't read them."""
+    """A difference at a fire here, or at a run that only the old scheduler had."""
 
     at: TimeNs
     kind: MismatchKind

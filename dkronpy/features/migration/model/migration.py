@@ -202,8 +202,7 @@ class DriverRequest(msgspec.Struct, frozen=True):
     subjects: tuple[MigratingJob, ...]
     node: str = ""
     starts: tuple[Job, ...] = ()
-    """The jobs for which the node checks whether it could start them. Releases up to 0.3.0 ignore this field, whereas
-    they would fail on a new operation."""
+    """The jobs for which the node checks whether it could start them."""
     env: dict[str, str] = {}
     """The variables that the servers give to these jobs."""
 

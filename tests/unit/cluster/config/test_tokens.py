@@ -72,38 +72,9 @@ def test_a_comment_begins_after_white_space(file):
             (),
             (),
         )
-    assert read_tokens(file(f"write {token} deploy#2")).tokens[0] == FileToken(
-        TokenScope.WRITE, "deploy#2", digest(token)
+    assert read_tokens(file(f"write {token} deploy#2")).tokens == (
+        FileToken(TokenScope.WRITE, "deploy#2", digest(token)),
     )
-
-
-def test_tokens_of_earlier_versions_stay_valid(file):
-    """They ended at the first `#`, and quotes belonged to them."""
-    found = read_tokens(file(f'write {LONG}#old deploy\nread "{LONG}r" r\nread {LONG}x#for my laptop\n'))
-    assert found.problems == ()
-    assert set(found.tokens) == {
-        FileToken(TokenScope.WRITE, "deploy", digest(f"{LONG}#old")),
-        FileToken(TokenScope.WRITE, "deploy", digest(LONG)),
-        FileToken(TokenScope.READ, "r", digest(f"{LONG}r")),
-        FileToken(TokenScope.READ, "r", digest(f'"{LONG}r"')),
-        FileToken(TokenScope.READ, "token-3", digest(f"{LONG}x")),
-    }
-    (both, comment) = found.warnings
-    assert both == Mentions("line 1: … # … blank … still accepted … quotes")
-    assert comment == Mentions("line 3: … blank … #")
-    assert LONG not in repr(found)
-
-
-def test_the_beginning_of_a_token_is_no_token_if_it_is_short_or_means_another(file):
-    (token,), (warning,) = (found := read_tokens(file(f"write abc#{LONG}"))).tokens, found.warnings
-    assert token.digest == digest(f"abc#{LONG}")
-    assert "no longer accepted" in warning
-    found = read_tokens(file(f"write {LONG}#1\nread {LONG}")).tokens
-    assert [(token.scope, token.digest) for token in found] == [
-        (TokenScope.WRITE, digest(f"{LONG}#1")),
-        (TokenScope.READ, digest(LONG)),
-    ]
-    assert len(read_tokens(file(f"write {LONG}#1\nread {LONG}#2")).tokens) == 2
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
