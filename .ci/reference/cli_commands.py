@@ -8,7 +8,7 @@ from markup import code_list, escape, link_pages, table
 
 from dkronpy.cli.base.hints import find_page
 from dkronpy.cli.base.parser import CommandParser, global_options
-from dkronpy.cli.commands import COMMAND_MODULES_BY_SECTION, build_parser
+from dkronpy.cli.commands import build_parser, list_commands_by_section
 from dkronpy.cluster.config import add_agent_arguments
 
 
@@ -16,7 +16,7 @@ def render(part: str = "commands") -> str:
     if part == "global":
         return _options_table(global_options(), global_options()._actions)
     commands = build_parser().subcommands
-    names = [name for section in COMMAND_MODULES_BY_SECTION.values() for name in section if commands[name].name == name]
+    names = [name for section in list_commands_by_section().values() for name in section if commands[name].name == name]
     index = table(["Command", "Purpose"], ([f"[`{n}`](#dkron-{n})", _inline(commands[n].summary)] for n in names))
     blocks = [index, *(block for name in names for block in _describe(commands[name], "##"))]
     return "\n\n".join(block.strip() for block in blocks if block)

@@ -3,26 +3,25 @@
 To start quickly, `dkron` imports only the module of the given command. Help and typos need all modules."""
 
 import argparse
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from importlib import import_module
 from itertools import pairwise
+from types import ModuleType
 from typing import Final
 
 from dkronpy.cli.base.context import CommandContext, UsageError
 from dkronpy.cli.base.parser import EXIT_CODES_HELP, CommandParser, global_options, print_help
 from dkronpy.cli.tools import format_version
 
-COMMAND_MODULES_BY_SECTION: Final = {
+_MODULES_BY_SECTION: Final[dict[str, dict[str, str]]] = {
     "jobs": {
         "job": "jobs.commands",
         "apply": "jobs.apply",
-        "whatif": "jobs.whatif",
         "schedule": "jobs.schedules",
         "group": "jobs.groups",
         "calendar": "jobs.calendars",
         "secret": "jobs.secrets",
         "executor": "jobs.executors",
-        "config": "jobs.config",
     },
     "runs": {
         "execution": "runs.executions",
@@ -32,11 +31,7 @@ COMMAND_MODULES_BY_SECTION: Final = {
         "link": "runs.links",
         "record": "record.help",
     },
-    "notifications": {
-        "channel": "alerts.channels",
-        "notification": "alerts.notifications",
-        "silence": "alerts.silences",
-    },
+    "notifications": {},
     "access": {"role": "auth.roles", "token": "auth.tokens", "session": "auth.sessions", "whoami": "auth.sessions"},
     "the cluster": {
         "service": "service.commands",
@@ -48,35 +43,28 @@ COMMAND_MODULES_BY_SECTION: Final = {
         "cluster": "cluster.servers",
         "node": "cluster.nodes",
         "leave": "cluster.commands",
-        "drill": "cluster.drill",
         "pause": "cluster.commands",
         "unpause": "cluster.commands",
-        "standby": "cluster.standby",
         "settings": "cluster.settings",
         "raft": "cluster.commands",
         "keyring": "cluster.keyring",
         "keygen": "tools",
     },
     "data": {
-        "import": "migration.imports",
-        "compare": "migration.compare",
-        "cut-over": "migration.cutover",
-        "give-back": "migration.cutover",
         "backup": "cluster.backup",
         "restore": "cluster.backup",
-        "replay": "cluster.replay",
         "report": "runs.report",
         "exporter": "cluster.exporter",
     },
     "tools": {"check": "check", "shell": "shell", "completion": "completion", "version": "tools", "help": ""},
 }
-"""The module of each command, below `dkronpy.cli`, grouped as in `dkron help --all`. Each defines `add_commands`."""
+"""The module of each command, below `dkronpy.cli`, grouped as in `dkron help --all`. Each defines `add_commands`.
+The features add their own commands to these sections."""
 _FIRST_COMMANDS_BY_SECTION: Final = {
     "jobs": ("job", "apply", "execution", "secret", "channel", "import"),
     "machines": ("service", "agent", "status", "members", "cluster", "backup"),
 }
 """What `dkron --help` lists."""
-_MODULES: Final = {name: module for section in COMMAND_MODULES_BY_SECTION.values() for name, module in section.items()}
 _JOB_SUBCOMMAND_MODULES: Final = (
     "jobs.create",
     "jobs.edit",
@@ -88,8 +76,6 @@ _JOB_SUBCOMMAND_MODULES: Final = (
     "runs.backfills",
     "jobs.graph",
     "jobs.pings",
-    "jobs.shadows",
-    "alerts.silences",
 )
 """The modules that add further subcommands to `dkron job`. Each defines `add_commands_to`."""
 
@@ -105,18 +91,56 @@ def build_parser(name: str = "", subcommand: str = "", *_: str) -> CommandParser
         "-v", "--version", action="version", version=format_version(), help="print the version and exit"
     )
     parser.set_defaults(run=print_help)
-    module = _MODULES.get(name)
-    for module_name in [module] if module else dict.fromkeys(filter(None, _MODULES.values())):
-        import_module(f"dkronpy.cli.{module_name}").add_commands(parser)
+    for module in _find_modules(name):
+        import_module(module).add_commands(parser)
     job = parser.subcommands.get("job")
     if job and subcommand not in job.subcommands:
-        for module_name in _JOB_SUBCOMMAND_MODULES:
-            import_module(f"dkronpy.cli.{module_name}").add_commands_to(job)
+        for module in _find_job_modules():
+            import_module(module).add_commands_to(job)
     command = parser.add_command("help", show_help, "show the help of a command, or a page of the manual")
     command.examples = ["dkron help job run", "dkron help docs/README.md", "dkron help docs/guides/alerts.md | less"]
     command.add_argument("words", metavar="COMMAND", nargs="*", help="a command, or the path of a page")
     command.add_argument("-a", "--all", action="store_true", help="list all commands by subject, and the exit codes")
     return parser
+
+
+def list_commands_by_section() -> dict[str, list[str]]:
+    sections: dict[str, list[str]] = {section: [] for section in _MODULES_BY_SECTION}
+    for section, command, _ in _list_commands():
+        sections[section].append(command)
+    return sections
+
+
+def _find_modules(name: str) -> list[str]:
+    """Return the module of this command. If there is no such command, return the modules of all."""
+    modules: dict[str, None] = {}
+    for _, command, module in _list_commands():
+        if module and command == name:
+            return [module]
+        if module:
+            modules[module] = None
+    return [*modules]
+
+
+def _list_commands() -> Iterator[tuple[str, str, str]]:
+    """Yield each command's section, name and module. The features come last, so that other commands don't load them."""
+    for section, modules in _MODULES_BY_SECTION.items():
+        yield from ((section, name, module and f"dkronpy.cli.{module}") for name, module in modules.items())
+    for feature in _import_features():
+        for section, modules in getattr(feature, "COMMANDS", {}).items():
+            yield from ((section, name, f"{feature.__name__}.{module}") for name, module in modules.items())
+
+
+def _find_job_modules() -> Iterator[str]:
+    yield from (f"dkronpy.cli.{module}" for module in _JOB_SUBCOMMAND_MODULES)
+    for feature in _import_features():
+        yield from (f"{feature.__name__}.{module}" for module in getattr(feature, "JOB_COMMANDS", ()))
+
+
+def _import_features() -> Iterator[ModuleType]:
+    from dkronpy.features import FEATURE_NAMES
+
+    return (import_module(f"dkronpy.features.{name}") for name in FEATURE_NAMES)
 
 
 def find_positional_words(argv: Sequence[str]) -> list[str]:
@@ -135,7 +159,7 @@ def show_help(context: CommandContext, arguments: argparse.Namespace) -> int | N
         return None
     parser = build_parser()
     if arguments.all:
-        parser.sections = COMMAND_MODULES_BY_SECTION
+        parser.sections = list_commands_by_section()
         parser.footer = EXIT_CODES_HELP
     # argparse prints the help and exits here, except for commands that parse their own options, such as `agent`.
     parsed = parser.parse_args([*arguments.words, "--help"])

@@ -42,7 +42,7 @@ _IMPORTED = (
     "dkronpy.storage.store.embedded.store",
     "dkronpy.storage.store.etcd.store",
 )
-_IMPORTED_PACKAGES = ("dkronpy.cli", "dkronpy.features.migration", "dkronpy.features.alerts.messages.transports")
+_IMPORTED_PACKAGES = ("dkronpy.cli", "dkronpy.features")
 """Packages whose modules are all imported, although a real process loads each only when it needs it."""
 
 _addresses: dict[str, str] = {}

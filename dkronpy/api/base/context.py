@@ -129,8 +129,8 @@ class ApiHooks:
     def job_fields(self) -> ExtraFields | None:
         return None
 
-    def job_filters(self, counterpart: bool | None) -> Iterable[Callable[[Job], bool]]:
-        """Return the tests for those query parameters of a list of jobs that only a feature can evaluate."""
+    def jobs_marked(self, mark: str) -> Iterable[str]:
+        """Return the jobs with a property that only the feature knows. `mark` is its name as a query parameter."""
         return ()
 
     def channels(self) -> Collection[str]:
@@ -193,6 +193,9 @@ class ApiContext:
 
     def scope_of(self, visibility: Visibility) -> CallerScope:
         return CallerScope(self, visibility)
+
+    def jobs_marked(self, mark: str) -> set[str]:
+        return {name for hooks in self.hooks for name in hooks.jobs_marked(mark)}
 
     def channels_by_rule(self, job: Job) -> list[str]:
         return [name for hooks in self.hooks for name in hooks.channels_by_rule(job)]

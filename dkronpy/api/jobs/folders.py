@@ -131,8 +131,9 @@ class JobFilters(msgspec.Struct):
         mirror = context.services.mirror
         if self.status:
             yield lambda job: state_of(mirror, job.name).status is _STATUSES[self.status]
-        for hooks in context.hooks:
-            yield from hooks.job_filters(self.counterpart)
+        if self.counterpart is not None:
+            marked = context.jobs_marked("counterpart")
+            yield lambda job: (job.name in marked) is self.counterpart
         if self.outage is not None:
             yield lambda job: (job.name in mirror.outages) is self.outage
         if self.flapping is not None:

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.alerts.silences import describe_silences
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.output import Column, Detail, Listing, state_style
 from dkronpy.cli.base.parser import CommandParser, add_flag
@@ -26,6 +25,7 @@ from dkronpy.cli.cluster.members import (
 from dkronpy.cli.cluster.node_impact import report_node_impact
 from dkronpy.cli.cluster.servers import warn_if_quorum_lost
 from dkronpy.client import DEFAULT_URL, Refused, Unavailable, Unreachable, Untrusted
+from dkronpy.features.alerts.commands.silences import describe_silences
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.plain_text import pluralize
 

@@ -116,7 +116,9 @@ def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = (), wher
 
 def _describe_job_silences(job: Job, silences: Sequence[Silence], now: datetime) -> Iterator[Detail]:
     """Yield the silences, which hold back the job's notifications, and who has acknowledged its failure."""
-    from dkronpy.cli.alerts.silences import describe_silences  # imported late, to keep `dkron job list` fast
+    from dkronpy.features.alerts.commands.silences import (
+        describe_silences,  # imported late, to keep `dkron job list` fast
+    )
 
     yield from describe_silences(silences, now)
     # The silence of a node or of all channels can cover the job without naming it.

@@ -9,3 +9,12 @@
 5. The outbox records the result, and forwards undeliverable messages to the default channels.
 
 `watchdog/` adds the faults of the cluster. `api/explain_notifications.py` later explains who was notified, and why."""
+
+COMMANDS = {
+    "notifications": {
+        "channel": "commands.channels",
+        "notification": "commands.notifications",
+        "silence": "commands.silences",
+    },
+}
+JOB_COMMANDS = ("commands.silences",)

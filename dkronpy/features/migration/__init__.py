@@ -11,3 +11,13 @@ node to call the source's `driver.py` in a child process (`cluster/node/migratio
 old job and returns the cutover time. `model/cutover_rules.py` turns that time into backdated revisions of the job.
 
 A server that starts in a data directory of Dkron imports it before becoming ready: see `takeover.py`."""
+
+COMMANDS = {
+    "data": {
+        "import": "commands.imports",
+        "compare": "commands.compare",
+        "cut-over": "commands.cutover",
+        "give-back": "commands.cutover",
+    },
+}
+JOB_COMMANDS = ("commands.shadows",)

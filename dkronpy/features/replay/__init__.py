@@ -6,3 +6,5 @@ for each, and `findings.py` holds the differences.
 
 Each decision is replayed on its own scheduler state, rebuilt from the recording, so one difference never causes others.
 If the recording allows several states, a decision only differs if none of them leads to the recorded outcome."""
+
+COMMANDS = {"data": {"replay": "commands"}}

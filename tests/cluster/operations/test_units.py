@@ -13,8 +13,8 @@ import pytest
 
 from dkronpy.runner.directories import MAX_DIRECTORIES_PER_JOB
 from tests.support.mentions import Mentions
-from tests.support.migration.systemd import Systemd, needs_systemd
 from tests.support.programs import SYSTEM
+from tests.support.systemd import Systemd, needs_systemd
 from tests.support.waiting import until
 
 pytestmark = [*needs_systemd, pytest.mark.skipif(os.geteuid() != 0, reason="only root can create other users")]

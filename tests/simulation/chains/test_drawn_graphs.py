@@ -20,7 +20,7 @@ from tests.conftest import seeds
 from tests.simulation.chains.checker import ChainChecker, Key
 from tests.simulation.core.test_backfills import wanted
 from tests.simulation.core.test_scheduling import run
-from tests.simulation.features.test_replay import replayed
+from tests.simulation.replay.test_replay import replayed
 from tests.simulation.world import World
 
 POLICIES = (*[Concurrency.ALLOW] * 6, Concurrency.FORBID, Concurrency.QUEUE_ONE, Concurrency.QUEUE_NEWEST)

@@ -11,7 +11,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 from tests.conftest import seeds
 from tests.simulation.chains.test_cases import Chain
-from tests.simulation.features.test_replay import replayed
+from tests.simulation.replay.test_replay import replayed
 from tests.simulation.world import World
 
 GRAPH = {"shared": "", "one": "", "two": "", "a": "shared one", "b": "shared two", "last": "a b"}

@@ -18,7 +18,7 @@ import msgspec
 
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import SECOND
-from tests.support.migration.bolt_file import BoltFile
+from tests.support.storage.bolt_file import BoltFile
 
 Json = Mapping[str, Any]
 WRITTEN = parse_rfc3339("2026-03-01T12:00:00Z")

@@ -41,7 +41,7 @@ OTHERS = {
     "dkron token create": "shows a secret: test_tokens.py",
     "dkron secret set": "reads standard input: test_secrets.py",
     "dkron link create": "with a path that depends on the server: its own tests",
-    "dkron replay": "tests/unit/cli/cluster/test_replay.py",
+    "dkron replay": "tests/unit/cli/replay/test_replay.py",
     "dkron report": "a report: test_views.py",
     "dkron shell": "Python: test_views.py",
     "dkron job create": "test_create.py",

@@ -136,7 +136,7 @@ def _print_dry_run(
     context: CommandContext, jobs: Sequence[FileDocument], plans: Sequence[PlannedChange], rows: Sequence[Any]
 ) -> None:
     """Print the changes to the definitions, and to the runs. A table only gets a summary of these, as a note."""
-    from dkronpy.cli.jobs.whatif_report import print_report, summarize_report
+    from dkronpy.features.whatif.commands.whatif_report import print_report, summarize_report
 
     response = _fetch_run_changes(context, jobs, plans, rows)
     runs = {job["name"]: {"runs": job} for job in response["jobs"]} if response else {}

@@ -28,7 +28,6 @@ from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.silences import SilenceWriter
 from dkronpy.features.dashboard.api.last_day import MINUTES_PER_DAY, LastDayCounters, MinuteTally
 from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, latest_first
-from dkronpy.features.migration.store.migrations import migrating_jobs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.resources import find_jobs_needing
 from dkronpy.util.tasks import shielded
@@ -301,7 +300,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
             failing=sum(not jobs[name].value.shadow for name in failed if name in jobs),
             in_outage=len(visibility.outages),
             shadow=sum(name in jobs for name in self._mirror.shadows),
-            moving=sum(job.name in jobs for job, _ in migrating_jobs(self._mirror)),
+            moving=sum(name in jobs for name in self._context.jobs_marked("counterpart")),
         )
 
 

@@ -221,6 +221,5 @@ class MigrationHooks(ApiHooks):
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
 
-    def job_filters(self, counterpart: bool | None) -> Iterable[Callable[[Job], bool]]:
-        if counterpart is not None:
-            yield lambda job: (get_migration(self._mirror, job.name) is not None) is counterpart
+    def jobs_marked(self, mark: str) -> Iterable[str]:
+        return (job.name for job, _ in migrating_jobs(self._mirror)) if mark == "counterpart" else ()

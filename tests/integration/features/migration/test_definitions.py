@@ -32,9 +32,9 @@ from dkronpy.features.migration.sources.systemd.importer import read_timers
 from tests.support.mentions import Mentions
 from tests.support.migration.cron_machine import APP, CronMachine
 from tests.support.migration.old_dkron import START, OldDkron
-from tests.support.migration.systemd import Systemd, needs_systemd
 from tests.support.outside.cloud_api import cloud_api, write_kubeconfig
 from tests.support.outside.fake_api import serving
+from tests.support.systemd import Systemd, needs_systemd
 
 
 def shadow_of(job: ImportedJob, *dependents: MigratingJob) -> MigratingJob:

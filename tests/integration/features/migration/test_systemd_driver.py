@@ -15,7 +15,7 @@ from dkronpy.features.migration.sources.systemd.driver import DRIVER
 from dkronpy.features.migration.sources.systemd.importer import read_timers
 from dkronpy.features.migration.sources.systemd.systemctl import ServiceManager
 from tests.conftest import sample
-from tests.support.migration.systemd import Systemd, needs_systemd
+from tests.support.systemd import Systemd, needs_systemd
 from tests.support.waiting import until
 
 pytestmark = needs_systemd

@@ -15,7 +15,7 @@ from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.runner.child import PACKAGE_ROOT, module_command
 from dkronpy.runner.system.cgroups import NODE_CGROUP, Cgroup
 from tests.integration.runner.conftest import Agent, alive, fifo, release
-from tests.support.migration.systemd import own_control_group
+from tests.support.systemd import own_control_group
 from tests.support.waiting import eventually, until
 
 pytestmark = [

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.alerts.channels import parse_quiet_time
+from dkronpy.features.alerts.commands.channels import parse_quiet_time
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from tests.support.outside.fake_api import Answer, FakeServer, Request, problem
 from tests.unit.cli.conftest import Dkron, mentions

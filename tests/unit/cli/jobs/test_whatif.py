@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.cli.jobs import whatif_report
 from dkronpy.client import Client
+from dkronpy.features.whatif.commands import whatif_report
 from tests.support.agents.api_node import NODE
 from tests.unit.cli import test_formats
 from tests.unit.cli.conftest import Dkron, mentions

@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.cli.migration import compare_logs
 from dkronpy.features.migration.api.schemas import describe_details
+from dkronpy.features.migration.commands import compare_logs
 from dkronpy.features.migration.model.migration import MigratingJob, Observation, OldRun
 from tests.support.migration.comparing import DAY, MINUTE, START, TwoSides, two_sides
 from tests.support.outside.fake_api import Answer, FakeServer

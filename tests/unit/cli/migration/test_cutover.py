@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.migration import cutover
+from dkronpy.features.migration.commands import cutover
 from tests.support.outside.fake_api import FakeServer, problem
 from tests.unit.cli.conftest import Dkron
 

@@ -7,8 +7,8 @@ import struct
 import pytest
 
 from dkronpy.util.files.bolt import BoltError, read_bolt_entries
-from tests.support.migration.bolt_file import PAGE, BoltFile
 from tests.support.migration.dkron_data import BOLTDB, V1
+from tests.support.storage.bolt_file import PAGE, BoltFile
 
 REAL = BOLTDB.read_bytes()
 

@@ -13,14 +13,14 @@ from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.files import display_name, read_data, read_text
 from dkronpy.cli.base.output import sanitize
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, add_repeatable, parse_pair
-from dkronpy.cli.migration.import_jobs import IMPORT_HELP_DETAILS, import_jobs
 from dkronpy.cli.record.command_line import TLS_FILE_VARIABLES
 from dkronpy.client import DEFAULT_URL
 from dkronpy.core.values.units import TimeNs
+from dkronpy.features.migration.commands.import_jobs import IMPORT_HELP_DETAILS, import_jobs
 from dkronpy.util.files.text import decode_document
 
 if TYPE_CHECKING:
-    from dkronpy.cli.migration.import_jobs import MatchJobs
+    from dkronpy.features.migration.commands.import_jobs import MatchJobs
     from dkronpy.features.migration.importer.imported_job import ImportedJob
     from dkronpy.features.migration.sources.cron.files import CrontabOptions
     from dkronpy.features.migration.sources.cron.importer import Crontab

@@ -10,7 +10,7 @@ from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, Usa
 from dkronpy.cli.base.output import Listing, OutputFormat, sanitize
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs
 from dkronpy.cli.base.terminal import ProgressLine
-from dkronpy.cli.migration.import_jobs import IMPORT_HELP_DETAILS, import_jobs, translate_read_errors
+from dkronpy.features.migration.commands.import_jobs import IMPORT_HELP_DETAILS, import_jobs, translate_read_errors
 
 if TYPE_CHECKING:
     from dkronpy.client import Job

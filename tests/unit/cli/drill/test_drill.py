@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.cluster import drill
 from dkronpy.client import Client
+from dkronpy.features.drill import commands as drill
 from tests.support.outside.fake_api import Answer, FakeServer, problem
 from tests.unit.cli.conftest import Dkron, mentions
 

@@ -1,7 +1,7 @@
 """`dkron import …`: the command group and the options that its commands share."""
 
 from dkronpy.cli.base.parser import CommandParser, add_flag
-from dkronpy.cli.migration import import_acl, import_dkron, import_dsari, import_schedulers
+from dkronpy.features.migration.commands import import_acl, import_dkron, import_dsari, import_schedulers
 
 
 def add_commands(commands: CommandParser) -> None:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Final
 from dkronpy.cli.base.context import CommandContext, ExitCode
 from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.base.terminal import ProgressLine
-from dkronpy.cli.migration.import_jobs import IMPORT_HELP_DETAILS, import_jobs
 from dkronpy.core.values.units import TimeNs
+from dkronpy.features.migration.commands.import_jobs import IMPORT_HELP_DETAILS, import_jobs
 
 if TYPE_CHECKING:
     from dkronpy.features.migration.importer.dump import DkronDump

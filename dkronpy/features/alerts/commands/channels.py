@@ -9,7 +9,6 @@ from argparse import ArgumentParser, ArgumentTypeError, BooleanOptionalAction, N
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.alerts.silences import add_silence_commands
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.files import display_name, read_input_file, refuse_unread_files
 from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs
@@ -24,6 +23,7 @@ from dkronpy.cli.base.parser import (
 )
 from dkronpy.cli.base.terminal import format_blackout, format_escalation, format_time
 from dkronpy.client import NotFound, Unavailable
+from dkronpy.features.alerts.commands.silences import add_silence_commands
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 
 if TYPE_CHECKING:

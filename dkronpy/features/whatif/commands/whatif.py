@@ -54,7 +54,7 @@ def add_commands(commands: CommandParser) -> None:
 
 
 def what_if(context: CommandContext, arguments: argparse.Namespace) -> None:
-    from dkronpy.cli.jobs.whatif_report import print_markdown, print_report
+    from dkronpy.features.whatif.commands.whatif_report import print_markdown, print_report
 
     _validate_options(arguments)
     period = _parse_period(arguments, context.now.astimezone().date())

@@ -73,7 +73,7 @@ def compare_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:
         _forget_counterparts(context, names)
         return ExitCode.OK
     if arguments.log:
-        from dkronpy.cli.migration.compare_logs import send_logs
+        from dkronpy.features.migration.commands.compare_logs import send_logs
 
         send_logs(context, arguments.log, names, node=arguments.node, timezone=arguments.timezone)
     if stale_reason := client.refresh_comparisons():

@@ -1,0 +1,1 @@
+"""`dkron whatif`, and its report, which `dkron apply --dry-run` also prints."""

@@ -1,0 +1,1 @@
+"""Migrations to a cluster of several servers."""
