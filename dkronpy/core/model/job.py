@@ -173,6 +173,10 @@ def _allow_if_empty(value: Any) -> Any:
     return Concurrency.ALLOW if value == "" else value
 
 
+CUTOVER_CATCHUP_WINDOW_NS: Final = 86_400 * SECOND
+"""A fire that has waited for a cutover still runs this late, even if the job's catch-up window is shorter."""
+
+
 class CutoverMarker(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Marks a revision that only applies during a cutover, while the job moves to or from another scheduler."""
 

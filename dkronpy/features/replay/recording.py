@@ -16,7 +16,7 @@ import msgspec
 from dkronpy.core.model.auth.audit import AuditAction, AuditEvent
 from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.cluster_zone import ClusterZone
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import CUTOVER_CATCHUP_WINDOW_NS, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
@@ -25,7 +25,6 @@ from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import DAY, TimeNs
-from dkronpy.features.migration.model.cutover_rules import MIN_CATCHUP_WINDOW_NS
 from dkronpy.storage.history.rules import FAILED_STATES, MAX_INT64, NOT_RUN_STATES, end_time
 
 END_OF_TIME_NS: Final = MAX_INT64
@@ -118,7 +117,7 @@ class RecordedJob:
         oldest = self._definition_index(at - MAX_EDIT_DELAY_NS)
         # A cutover from another scheduler writes backdated revisions, which have a long catch-up window.
         newest = len(self.definitions) - 1
-        while 0 < oldest < newest and self.definitions[oldest].catchup.longest_window >= MIN_CATCHUP_WINDOW_NS:
+        while 0 < oldest < newest and self.definitions[oldest].catchup.longest_window >= CUTOVER_CATCHUP_WINDOW_NS:
             oldest -= 1
         earlier = self.definitions[oldest:index]
         later = self.definitions[index + 1 : self._definition_index(until) + 1]

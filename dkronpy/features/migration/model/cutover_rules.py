@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, CutoverMarker, Job
+from dkronpy.core.model.job import CUTOVER_CATCHUP_WINDOW_NS, Catchup, CatchupPolicy, Concurrency, CutoverMarker, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
@@ -23,8 +23,6 @@ MAX_CLOCK_SKEW_NS: Final = 2 * SECOND
 """How far the old scheduler's clock may be behind. The old job is only changed this long after the fires began to wait,
 so that the old scheduler has passed every fire that this cluster has already decided."""
 MIN_TIME_TO_NEXT_FIRE_NS: Final = 10 * SECOND
-MIN_CATCHUP_WINDOW_NS: Final = 86_400 * SECOND
-"""A fire that has waited for a cutover still runs this late, even if the job's catch-up window is shorter."""
 MAX_JOB_BYTES: Final = 60_000
 """Larger jobs can't be cut over, because one commit must hold several revisions of the job."""
 UNKNOWN_DURATION_NS: Final = 10 * MINUTE
@@ -157,7 +155,7 @@ def _build_backdated_revision(
         job,
         since=start,
         handover=CutoverMarker(would_overlap=would_overlap),
-        catchup=Catchup(max(job.catchup.longest_window, MIN_CATCHUP_WINDOW_NS), policy),
+        catchup=Catchup(max(job.catchup.longest_window, CUTOVER_CATCHUP_WINDOW_NS), policy),
         concurrency=Concurrency.ALLOW if job.may_overlap else Concurrency.QUEUE,
     )
     switched = {node for node, cutover_time in cutover_times.items() if cutover_time <= start}
