@@ -24,6 +24,7 @@ ARGUMENTS = {
     "failover": "--kills 10",
     "store": "--seconds 1",
     "history": "--seconds 2",
+    "reading": "",
 }
 
 

@@ -81,11 +81,17 @@ def unpacked(commit: str, folder: Path) -> Path:
     return source
 
 
+def python_of(source: Path) -> str:
+    """Return the interpreter of a checkout's own environment, or this one if it has none."""
+    own = source / ".venv/bin/python"
+    return str(own) if own.exists() else sys.executable
+
+
 def spawn(data: Path, port: int, options: tuple[str, ...] = (), source: Path = ROOT) -> Agent:
     """Start an agent on this data directory, with the package in `source`. It may not answer yet."""
     arguments = ["-m", "dkronpy", "agent", "--server", f"--data-dir={data}", f"--http-addr=127.0.0.1:{port}"]
     arguments += [f"--bind-addr=127.0.0.1:{free_port()}", f"--rpc-port={free_port()}", "--log-level=warning", *options]
-    return Agent(subprocess.Popen([sys.executable, *arguments], cwd=source), data, port, options)
+    return Agent(subprocess.Popen([python_of(source), *arguments], cwd=source), data, port, options)
 
 
 def wait_healthy(agent: Agent, seconds: float = 60) -> float:
