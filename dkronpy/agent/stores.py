@@ -11,10 +11,10 @@ from typing import Any
 from dkronpy.cluster.config import Backend, Settings
 from dkronpy.cluster.replication.data_directory import DataDirectory, Membership, ReplicationError, StoreStage
 from dkronpy.core.model.faults import StartError
-from dkronpy.runner.spool import replace_file
 from dkronpy.storage.history.contract import History, HistoryError, OutputLimit, keep_whole_output
 from dkronpy.storage.history.options import HistoryOptions
 from dkronpy.storage.store.contract import Store, StoreAccess, StoreError, StoreOptions
+from dkronpy.util.files.durable import replace_file
 
 # Each store is a folder in `dkronpy/storage/store`, named after its `--backend`. Its `store.py` has a function
 # `create(options)`. Each kind of history is a folder in `dkronpy/storage/history`, named after its pip extra. Its

@@ -5,17 +5,19 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.api.auth.accounts import AccountRoutes, RoleRoutes
+from dkronpy.api.auth.accounts import AccountRoutes
 from dkronpy.api.auth.callers import Authenticator
 from dkronpy.api.auth.link_owners import LinkOwners, OwnerMaintenance
 from dkronpy.api.auth.links import LinkRoutes
 from dkronpy.api.auth.middleware import ApiMiddleware
 from dkronpy.api.auth.oidc.routes import SignInRoutes
-from dkronpy.api.base.context import ApiContext, ApiHooks, Services
+from dkronpy.api.auth.roles import RoleRoutes
+from dkronpy.api.base.context import ApiContext, ApiHooks
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.requests import MAX_BODY_BYTES
 from dkronpy.api.base.routing import Resource
+from dkronpy.api.base.services import Services
 from dkronpy.api.base.streams import SseStreams
 from dkronpy.api.base.visibility import VisibilityCache
 from dkronpy.api.cluster.expvar import ExpvarRoutes
@@ -31,10 +33,11 @@ from dkronpy.api.jobs.calendars import CalendarRoutes
 from dkronpy.api.jobs.folders import JobSearchRoutes
 from dkronpy.api.jobs.graph import GraphRoutes
 from dkronpy.api.jobs.groups import GroupRoutes
+from dkronpy.api.jobs.heatmap import HeatmapRoutes
 from dkronpy.api.jobs.rename import RenameRoutes
 from dkronpy.api.jobs.restore import RestoreRoutes
 from dkronpy.api.jobs.routes import JobRoutes
-from dkronpy.api.jobs.schedules import HeatmapRoutes, ScheduleRoutes
+from dkronpy.api.jobs.schedules import ScheduleRoutes
 from dkronpy.api.jobs.secrets import SecretRoutes
 from dkronpy.api.jobs.trash import TrashRoutes
 from dkronpy.api.openapi import OpenApiRoutes

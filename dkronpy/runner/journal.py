@@ -27,8 +27,8 @@ import msgspec
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
 from dkronpy.core.model.runs.execution import ExecutionState, Usage
 from dkronpy.core.values.units import DurationNs, TimeNs
-from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.system.process import MainProcess
+from dkronpy.util.files.durable import sync_directory
 from dkronpy.util.tasks import shielded
 
 log = logging.getLogger(__name__)

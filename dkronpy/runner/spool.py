@@ -20,34 +20,10 @@ from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.runner.secret_values import SecretMask
 from dkronpy.runner.slots import list_slots
 from dkronpy.runner.system.output_file import OutputFile
+from dkronpy.util.files.durable import replace_file
 
 log = logging.getLogger(__name__)
 
-# ---- Files that survive a power failure.
-
-
-def replace_file(path: Path, text: str) -> None:
-    """Write a file, so that after a crash it has either its old or its new content. Raises: OSError."""
-    draft = path.with_suffix(".new")
-    with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
-        file.write(text)
-        file.flush()
-        os.fsync(file.fileno())
-    draft.rename(path)
-    sync_directory(path.parent)
-
-
-def sync_directory(path: Path) -> None:
-    """Make the names of new and renamed files durable. Raises: OSError."""
-    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
-
-
-# ---- The spool directory.
-#
 #     id           a random id. A new disk gets a new id, so that dispatches meant for the old spool are recognised
 #     starting     locked while a runner starts
 #     runner.log   the runners' log

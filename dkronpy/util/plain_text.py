@@ -53,6 +53,12 @@ def to_single_line(text: str, limit: int = MAX_LINE_CHARS) -> str:
     return line if len(line) <= limit else line[: limit - 1].rstrip() + "…"
 
 
+def visible_lines(text: str) -> list[str]:
+    """Return the lines of a program's output that are not blank, sanitized and each cut to a sensible length."""
+    lines = (line.rstrip() for line in sanitize_text(text).split("\n"))
+    return [line if len(line) <= MAX_LINE_CHARS else line[: MAX_LINE_CHARS - 1] + "…" for line in lines if line]
+
+
 def pluralize(number: int, noun: str) -> str:
     """Return a count with its noun, such as `1 run` or `2 runs`."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

@@ -18,7 +18,7 @@ from dkronpy.agent.server.run_log import log_cluster
 from dkronpy.agent.server.server import Server
 from dkronpy.api.app import MAINTENANCE_KEY
 from dkronpy.api.auth.origin import ApiTls
-from dkronpy.api.base.context import ClusterKeyring, Services
+from dkronpy.api.base.services import ClusterKeyring, Services
 from dkronpy.api.cluster.monitoring import metrics_app
 from dkronpy.api.cluster.waiting import waiting_app
 from dkronpy.cluster.config import LoadedSettings

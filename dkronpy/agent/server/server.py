@@ -17,8 +17,8 @@ from dkronpy.agent.server.risks import ServerRisks
 from dkronpy.agent.server.storage import ServerStorage
 from dkronpy.agent.zones import ClusterZoneKeeper
 from dkronpy.api.app import create_application
-from dkronpy.api.base.context import ApiCluster, Services
 from dkronpy.api.base.job_json import JobJsonCache
+from dkronpy.api.base.services import ApiCluster, Services
 from dkronpy.api.cluster.join_grants import JoinGranter
 from dkronpy.cluster.election import election
 from dkronpy.cluster.election.claims import ClaimPolicy

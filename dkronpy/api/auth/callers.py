@@ -12,9 +12,9 @@ from dkronpy.api.auth.oidc.users import SignedInUser, find_cookie_user, find_pro
 from dkronpy.api.auth.origin import is_own_page
 from dkronpy.api.base.access import ANONYMOUS_CALLER, CALLER, ApiCaller, caller
 from dkronpy.api.base.client_address import client_address
-from dkronpy.api.base.context import Services
 from dkronpy.api.base.requests import SAFE_METHODS, first_segment, is_ping, is_signed_link, route_pattern
 from dkronpy.api.base.responses import HttpError, unauthorized
+from dkronpy.api.base.services import Services
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.credentials import AuthMethod, hash_token
 from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Permission

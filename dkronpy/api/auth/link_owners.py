@@ -14,11 +14,13 @@ from dkronpy.api.auth.callers import Authenticator
 from dkronpy.api.auth.oidc.provider import GrantRefusedError, GrantUnconfirmedError, OidcClient, ProviderError
 from dkronpy.api.auth.oidc.users import SignedInUser
 from dkronpy.api.base.access import ANONYMOUS, ApiCaller
-from dkronpy.api.base.context import ContextUser, Services
+from dkronpy.api.base.context import ContextUser
 from dkronpy.api.base.responses import HttpError
+from dkronpy.api.base.services import Services
 from dkronpy.cluster.config import TokenScope
 from dkronpy.core.model.auth.credentials import AuthMethod, Link, LinkOwner, TokenRecord, UserRecord
-from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Permission, find_env_refusals
+from dkronpy.core.model.auth.role_limits import find_env_refusals
+from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Permission
 from dkronpy.core.values.environment import find_secret_names
 from dkronpy.core.values.units import HOUR
 from dkronpy.storage.store.contract import StoreError

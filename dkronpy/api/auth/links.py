@@ -24,7 +24,7 @@ from dkronpy.api.base.schemas import RunSchema, Timestamp, describe_run, time_or
 from dkronpy.core.model.auth.credentials import AuthMethod, Link
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import IdempotentRequest
-from dkronpy.core.model.requests import LinkSpec
+from dkronpy.core.model.trigger_requests import LinkSpec
 from dkronpy.core.values.times import format_rfc3339
 
 log = logging.getLogger(__name__)

@@ -14,10 +14,11 @@ from dkronpy.api.auth.origin import OriginGuard
 from dkronpy.api.base import idempotency
 from dkronpy.api.base.access import ANONYMOUS_CALLER, CALLER, caller, check_access, required_permission, requires
 from dkronpy.api.base.client_address import client_address
-from dkronpy.api.base.context import ApiHooks, Services
+from dkronpy.api.base.context import ApiHooks
 from dkronpy.api.base.pacer import Pacer
 from dkronpy.api.base.requests import SAFE_METHODS, is_ping, is_signed_link, route_pattern
 from dkronpy.api.base.responses import EXPECTED_ERRORS, HttpError, to_problem
+from dkronpy.api.base.services import Services
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.times import format_rfc3339

@@ -11,7 +11,8 @@ from aiohttp import web
 from dkronpy.api.base.requests import is_dashboard, route_pattern
 from dkronpy.api.base.responses import HttpError, no_job
 from dkronpy.core.model.auth.credentials import AuthMethod
-from dkronpy.core.model.auth.roles import FULL_ACCESS, Access, Permission, Refusal, find_env_refusals, find_refusals
+from dkronpy.core.model.auth.role_limits import Refusal, find_env_refusals, find_refusals
+from dkronpy.core.model.auth.roles import FULL_ACCESS, Access, Permission
 from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.model.runs.trial import is_trial

@@ -11,8 +11,8 @@ from aiohttp.web import Request, Response
 from dkronpy.api.base.describe import TOTAL_COUNT, MediaTypes, schema_ref
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog import writing
-from dkronpy.storage.catalog.writers.external_runs import PingNotFoundError
-from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError
+from dkronpy.storage.catalog.writers.links import LinkExpiredError, LinkNotFoundError
+from dkronpy.storage.catalog.writers.pings import PingNotFoundError
 from dkronpy.storage.history.contract import HistoryError, HistoryFullError, HistoryRejectedError
 from dkronpy.storage.store.contract import CommitTooLargeError, OutcomeUnknownError, StoreError, StoreFullError
 from dkronpy.util.time_slices import cooperatively

@@ -16,11 +16,11 @@ import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
-from dkronpy.api.base.context import ApiCluster
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import QueryBoolean
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond, retry_later
 from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.services import ApiCluster
 from dkronpy.cluster.config import Backend, HostPort, Settings
 from dkronpy.cluster.config.keys import SettingKey, ValueKind
 from dkronpy.cluster.config.settings import (

@@ -12,13 +12,13 @@ from aiohttp.web import Request, Response
 from dkronpy import __version__
 from dkronpy.api.base import responses
 from dkronpy.api.base.access import ANONYMOUS_CALLER, author_of, caller
-from dkronpy.api.base.context import ClusterKeyring
 from dkronpy.api.base.describe import STRING, Doc, JsonObject, MediaTypes, object_of, schema_ref
 from dkronpy.api.base.parameters import DeferredBody, ExistingNode, InBody
 from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.requests import accepts_html, read_json_object, redirect_to_dashboard
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import MemberSchema, Timestamp, describe_member, one_of, time_or_null
+from dkronpy.api.base.services import ClusterKeyring
 from dkronpy.cluster.config.values import parse_key
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind

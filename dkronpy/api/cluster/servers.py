@@ -6,11 +6,11 @@ import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
-from dkronpy.api.base.context import Services
 from dkronpy.api.base.parameters import PathText
 from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.api.base.services import Services
 from dkronpy.cluster.replication.data_directory import EtcdMember, ReplicationError
 from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind

@@ -9,8 +9,8 @@ from msgspec import UNSET
 from dkronpy.api.auth.callers import Authenticator
 from dkronpy.api.auth.local_users import find_access
 from dkronpy.api.auth.origin import OriginGuard
-from dkronpy.api.base.context import Services
 from dkronpy.api.base.responses import respond, retry_later
+from dkronpy.api.base.services import Services
 from dkronpy.api.cluster.monitoring import HealthSchema, LivenessSchema
 from dkronpy.api.cluster.servers import describe_store
 from dkronpy.cluster.node.local_status import HIDDEN_ISSUE

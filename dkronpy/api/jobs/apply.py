@@ -31,11 +31,11 @@ from dkronpy.api.jobs.placement import Placements, PlacementSchema, refusal_warn
 from dkronpy.api.jobs.rename import check_rename, rename_job
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
+from dkronpy.core.model.apply_request import ApplyRequest
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import CalendarRecord, CalendarRevision
 from dkronpy.core.model.job import TIMING_FIELDS, Job, count_dependents
-from dkronpy.core.model.requests import ApplyRequest
 from dkronpy.core.model.unknown_fields import find_unknown_fields, has_option
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule

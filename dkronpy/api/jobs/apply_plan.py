@@ -10,10 +10,13 @@ from msgspec.structs import replace
 from dkronpy.api.base.responses import FieldErrorSchema
 from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.validation import MAX_ERRORS, name_in
+from dkronpy.core.model.apply_request import ApplyRequest
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.requests import ApplyRequest
 from dkronpy.core.planner.state.rename import Rename
-from dkronpy.core.values.fields import SpecError, check_name
+from dkronpy.core.values.fields import (
+    SpecError,
+    check_name,
+)
 from dkronpy.core.values.scalars import scalar_text
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned

@@ -6,7 +6,7 @@ from difflib import get_close_matches
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.api.base.context import Services
+from dkronpy.api.base.services import Services
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, has_zero_count, strip_tag_count
 from dkronpy.core.model.runs.explanation import describe_obstacle

@@ -18,9 +18,9 @@ from dkronpy.api.base.responses import HttpError, encode, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs import validation
 from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.backup_fields import BackupSet, parse_counters
 from dkronpy.core.model.job import Job, count_dependents
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.requests import BackupSet, parse_counters
 from dkronpy.core.options.dkron_compat import Notes, amend_command
 from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.values.fields import SpecError, parse_document

@@ -34,7 +34,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.parameter import build_trigger_env
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
-from dkronpy.core.model.requests import TriggerSpec, parse_trigger, to_trigger
+from dkronpy.core.model.trigger_requests import TriggerSpec, parse_trigger, to_trigger
 from dkronpy.core.model.unknown_fields import MAX_REPORTED_FIELDS, find_unknown_fields
 from dkronpy.core.options.dkron_compat import Notes
 from dkronpy.core.options.hidden_options import find_marker_fields, restore_hidden_options

@@ -1,8 +1,5 @@
-"""The routes that show upcoming fires, which are the times when jobs are due, and the jobs' time zones."""
+"""The routes that show the next fires of a job, or of any schedule."""
 
-import asyncio
-import heapq
-import time
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Annotated, Final
@@ -12,21 +9,17 @@ from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject
-from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.parameters import ExistingJob, InBody, validate_count
-from dkronpy.api.base.query import FalseByDefault, JobNames, QueryTime, integer, with_default
+from dkronpy.api.base.query import JobNames, integer, with_default
 from dkronpy.api.base.responses import FieldErrorSchema, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
-from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.graph import describe_dependency
 from dkronpy.api.jobs.validation import find_budget_errors, validate_timing
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import TIMING_FIELDS, Job
-from dkronpy.core.model.nodes.member import split_tag_count
-from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire, early_fires
-from dkronpy.core.planner.timing.fires import compile_schedule, readable_schedule
-from dkronpy.core.planner.timing.minutes import count_fires_by_interval
+from dkronpy.core.planner.timing.exclusions import Exclusions, early_fires
+from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule, describe_fire
 from dkronpy.core.schedule.description import describe_schedule as describe
 from dkronpy.core.schedule.mistakes import find_schedule_mistakes
@@ -35,13 +28,10 @@ from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import SpecError, Text, parse_document
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs, format_duration
+from dkronpy.core.values.units import TimeNs, format_duration
 from dkronpy.storage.catalog.job_names import find_job, is_spent, state_of
-from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.threads import DaemonThreadPool
 from dkronpy.util.time_slices import cooperatively
-
-# ---- The next fires: GET /v1/jobs/{job}/next for a job, and POST /v1/schedule/preview for any schedule.
 
 DEFAULT_FIRES: Final = 5
 MAX_FIRES: Final = 1000
@@ -175,151 +165,3 @@ def describe_schedule(job: Job) -> str:
     if job.spread and words:  # An external job needs no schedule.
         words[-1] += f"; delayed by a fixed part of {format_duration(job.spread)}, derived from the job's name"
     return "; and ".join(words)
-
-
-# ---- Finds the next fires of the jobs that are due soonest.
-
-MAX_UPCOMING_FIRES: Final = 30
-_SLOW_SEARCH_SECONDS: Final = 2.0
-_MAX_SHARE_OF_SLOW_SEARCHES: Final = 0.1
-_MAX_STALENESS_NS: Final = 1 * SECOND
-"""How long the fires may be out of date after jobs have changed."""
-
-
-class NextFires:
-    """Caches the soonest fires for the dashboard's overview: of the visible jobs, or without a `visibility` of all."""
-
-    def __init__(self, mirror: Mirror, job_json: JobJsonCache, visibility: Visibility | None) -> None:
-        self._mirror = mirror
-        self._job_json = job_json
-        self._visibility = visibility
-        self._fires: list[tuple[TimeNs, str]] = []
-        self._found_at = 0
-        self._version = -1
-        self._search_task: asyncio.Task[None] | None = None
-        self._rest_until = 0.0
-        """The monotonic time before which no search begins, because the last one was slow."""
-        self._overdue: tuple[int, str] | None = None
-
-    @property
-    def is_ready(self) -> bool:
-        """Whether the fires have been found at least once."""
-        return self._version >= 0
-
-    def close(self) -> None:
-        if self._search_task is not None:
-            self._search_task.cancel()
-
-    def refresh(self, now: TimeNs) -> asyncio.Task[None]:
-        """Return the task that finds the fires. Starts a new one if the last result is out of date."""
-        passed = bool(self._fires) and self._fires[0][0] <= now
-        stale = self._job_json.version != self._version and now - self._found_at > _MAX_STALENESS_NS
-        is_rested = time.monotonic() >= self._rest_until
-        if self._search_task is None or (self._search_task.done() and (passed or stale) and is_rested):
-            self._search_task = asyncio.create_task(self._find(self._job_json.version, now))
-        return self._search_task
-
-    def soonest(self) -> list[tuple[TimeNs, str]]:
-        """Return the last result as (time, job name)."""
-        return [(fire, job) for fire, job in self._fires if self._visibility is None or self._visibility.sees(job)]
-
-    def lag(self, now: TimeNs) -> DurationNs:
-        """Return how long the oldest known fire has been due without a decision of the leader."""
-        cursor = self._mirror.cursor
-        decided = (cursor.value.time, cursor.value.job) if cursor is not None else (0, "")
-
-        def is_undecided(fire: tuple[TimeNs, str]) -> bool:
-            return decided < fire and not contains_fire(early_fires(state_of(self._mirror, fire[1])), fire[0])
-
-        if self._overdue is None or not is_undecided(self._overdue):
-            self._overdue = next(filter(is_undecided, self._fires), None)
-        if self._overdue is None or self._overdue[1] not in self._mirror.jobs:
-            self._overdue = None
-            return 0
-        return max(now - self._overdue[0], 0)
-
-    async def _find(self, version: int, now: TimeNs) -> None:
-        begun = time.monotonic()
-        fires = await self._job_json.upcoming(self._visibility)
-        if (took := time.monotonic() - begun) > _SLOW_SEARCH_SECONDS:
-            self._rest_until = begun + took / _MAX_SHARE_OF_SLOW_SEARCHES
-        self._fires = heapq.nsmallest(MAX_UPCOMING_FIRES, fires)
-        self._version = version
-        self._found_at = now
-
-
-# ---- GET /v1/schedule/heatmap: the number of fires in each minute, in total, by node tag and by job.
-
-MAX_MINUTES: Final = 1440
-MAX_LISTED_JOBS: Final = 1000
-_Minutes = Annotated[int, with_default(integer(1, MAX_MINUTES), 60)]
-
-
-class JobLoadSchema(msgspec.Struct, frozen=True, gc=False):
-    """A job's number of fires, and the time of the first."""
-
-    name: str
-    tags: list[str]
-    """The keys in the heatmap's `tags` under which the job is counted."""
-    fires: int
-    first: Timestamp
-
-
-class HeatmapSchema(msgspec.Struct, frozen=True):
-    """The number of fires per minute, beginning at `start`. Excluded fires are not counted."""
-
-    start: Timestamp
-    minutes: int
-    total: list[int]
-    tags: dict[str, list[int]]
-    """By `key=value`; `*` for jobs without tags."""
-    jobs: list[JobLoadSchema] | UnsetType = UNSET
-    """Up to 1000 jobs, those with most fires first."""
-
-
-class HeatmapRoutes(ContextResource, tag="schedules"):
-    @route("GET /v1/schedule/heatmap", Permission.VIEW)
-    async def heatmap(
-        self, request: Request, minutes: _Minutes, start: QueryTime, jobs: FalseByDefault
-    ) -> HeatmapSchema:
-        """The number of fires in each minute, in total, by node tag and by job.
-
-        start: The first minute. Default: the current one.
-        jobs: Whether to name the jobs.
-        200: The number of fires per minute, without excluded ones."""
-        start = start or self._now()
-        start -= start % MINUTE
-        heatmap = HeatmapSchema(format_rfc3339(start), minutes, [0] * minutes, {})
-        loads: list[JobLoadSchema] = []
-        async for stored in cooperatively(await self._context.compiled_jobs(request)):
-            job = stored.value
-            fires = not (job.shadow or is_spent(self._mirror, job))
-            if fires and (load := await self._add_fires(heatmap, job, start, start + minutes * MINUTE)):
-                loads.append(load)
-        if jobs:
-            busiest = heapq.nsmallest(MAX_LISTED_JOBS, loads, key=lambda load: (-load.fires, load.first, load.name))
-            heatmap = msgspec.structs.replace(heatmap, jobs=busiest)
-        return heatmap
-
-    async def _add_fires(self, heatmap: HeatmapSchema, job: Job, start: TimeNs, end: TimeNs) -> JobLoadSchema | None:
-        """Count the job's fires in [start, end), and return them if there are any."""
-        try:
-            schedule = compile_schedule(job)
-            names = [f"{key}={split_tag_count(value)[0]}" for key, value in job.tags.items()] or ["*"]
-        except ValueError:
-            return None  # this version can't read the job, so it does not fire
-        rows = [heatmap.total]
-        for name in names:
-            if name not in heatmap.tags:
-                heatmap.tags[name] = [0] * heatmap.minutes
-            rows.append(heatmap.tags[name])
-        first = None
-        total = 0
-        groups = count_fires_by_interval(job, schedule, self._context.exclusions, start, end)
-        async for fire, count in cooperatively(groups):
-            if count and first is None:
-                first = fire
-            total += count
-            for row in rows:
-                row[(fire - start) // MINUTE] += count
-        return None if first is None else JobLoadSchema(job.name, names, total, format_rfc3339(first))

@@ -1,8 +1,7 @@
 """The routes of executions. An execution is one attempt of a job's run on one node."""
 
 import asyncio
-import re
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Annotated, Any, Final
 
@@ -13,7 +12,6 @@ from dkronpy.api.base import responses
 from dkronpy.api.base.access import author_of, caller, required_permission
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import ETAG, NEXT_CURSOR, STRING, Doc, HttpHeader, JobDocument, JsonObject, schema_ref
-from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.parameters import Deferred, ExistingJob, JobName, PathText
 from dkronpy.api.base.query import (
     FLAG,
@@ -33,11 +31,10 @@ from dkronpy.api.base.query import (
 )
 from dkronpy.api.base.requests import etag
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.schemas import ExecutionSchema, decode_output, describe_execution, without_output
-from dkronpy.api.base.visibility import Visibility
+from dkronpy.api.base.schemas import ExecutionSchema, describe_execution, without_output
+from dkronpy.api.runs.last_lines import read_visible_last_lines
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DurationNs, parse_duration
@@ -48,41 +45,6 @@ from dkronpy.storage.history.rules import ENDED_STATES
 from dkronpy.storage.history.search import SearchCriteria
 from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
-
-# ---- The last line of an execution's output, which often says best why it failed.
-
-_LAST_LINE_TAIL_BYTES: Final = 2000
-_MAX_LINE_CHARS: Final = 300
-_ESCAPE_PATTERN: Final = re.compile(
-    r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|.)|[\x00-\x08\x0e-\x1f\x7f]"
-)
-"""Terminal sequences (colours, titles) and control characters."""
-
-
-def last_line(text: str) -> str:
-    """Return the last line that is not blank, as a terminal would show it but without colours."""
-    for line in reversed(text.split("\n")):
-        shown = _ESCAPE_PATTERN.sub("", line.rstrip("\r").rpartition("\r")[2]).strip()
-        if shown:
-            return shown if len(shown) <= _MAX_LINE_CHARS else shown[: _MAX_LINE_CHARS - 1] + "…"
-    return ""
-
-
-async def read_last_lines(
-    reader: ExecutionReader, visibility: Visibility, executions: Sequence[Execution]
-) -> dict[ExecutionKey, str]:
-    """Return the last line of each execution's output; "" if it has none, or the caller may not see it."""
-    return await _read_last_lines(reader, executions, visibility.with_hidden_output(one.job for one in executions))
-
-
-async def _read_last_lines(
-    reader: ExecutionReader, executions: Sequence[Execution], hidden: Container[str]
-) -> dict[ExecutionKey, str]:
-    outputs = await reader.outputs([each for each in executions if each.job not in hidden], _LAST_LINE_TAIL_BYTES)
-    return {one.key: last_line(decode_output(outputs[one.key])) if one.key in outputs else "" for one in executions}
-
-
-# ---- Executions: list, read and kill them, and delete a job's finished ones.
 
 DEFAULT_PAGE_EXECUTIONS: Final = 100
 MAX_PAGE_EXECUTIONS: Final = 1000
@@ -413,7 +375,7 @@ async def describe_with_output(
     # Without a tail, only the size of an output matters, and the record of an ended execution has it.
     outputs = {e.key: StoredOutput(e.output_size, b"", e.output_size) for e in visible if not tail and e.state.is_final}
     outputs |= await context.executions.outputs([e for e in visible if e.key not in outputs], tail)
-    lines = await _read_last_lines(context.executions, executions, hidden) if with_last_line else None
+    lines = await read_visible_last_lines(context.executions, executions, hidden) if with_last_line else None
     items: list[ExecutionSchema] = []
     for execution in executions:
         item = describe_execution(execution, outputs.get(execution.key))

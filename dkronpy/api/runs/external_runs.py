@@ -18,8 +18,8 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.requests import ExternalRunSpec, is_run_id
 from dkronpy.core.model.runs.execution import execution_id
+from dkronpy.core.model.runs.external_run_spec import ExternalRunSpec, is_run_id
 from dkronpy.core.model.runs.external_runs import RunPing
 
 # ---- PUT /v1/jobs/{job}/records/{id}: hosts report external runs with a token.

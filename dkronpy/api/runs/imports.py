@@ -17,8 +17,8 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.requests import ExecutionSpec, parse_execution
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.execution_spec import ExecutionSpec, parse_execution
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.job_names import deleted_until

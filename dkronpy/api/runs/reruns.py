@@ -20,8 +20,8 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
-from dkronpy.core.model.requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, TriggerOrigin
+from dkronpy.core.model.trigger_requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.planner.chains import find_reachable, find_side_parents, find_steps
 from dkronpy.core.planner.run import Run
 from dkronpy.core.related_runs.reruns import NodeChoice, RerunError, RunSeries, build_rerun, choose_nodes, rerun_command

@@ -20,7 +20,7 @@ from dkronpy.api.runs.trial_inputs import TrialInputs, find_missing_inputs
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import IdempotentRequest
-from dkronpy.core.model.requests import parse_trigger, to_trigger
+from dkronpy.core.model.trigger_requests import parse_trigger, to_trigger
 from dkronpy.storage.catalog.writing import check_startable
 
 _VALUES: Final = {"type": "object", "nullable": True, "description": "Values of the job's parameters."}

@@ -285,7 +285,7 @@ def _install_store_key(data_dir: Path, key: bytes) -> None:
     """Make a key the data directory's own. An earlier one is kept, because other backups may need it."""
     from dkronpy.agent.startup import create_private_directory
     from dkronpy.cluster.replication.data_directory import DataDirectory
-    from dkronpy.runner.spool import replace_file
+    from dkronpy.util.files.durable import replace_file
 
     create_private_directory(data_dir)
     path = DataDirectory(data_dir).store_key

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.store_id import StoreId, leader_refusal_reason
-from dkronpy.runner.spool import replace_file
+from dkronpy.util.files.durable import replace_file
 
 log = logging.getLogger(__name__)
 

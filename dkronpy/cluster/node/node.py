@@ -26,8 +26,8 @@ from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.units import TimeNs
 from dkronpy.runner.crash_report import read_cause
 from dkronpy.runner.protocol import RunnerError
-from dkronpy.runner.spool import replace_file
 from dkronpy.util.backoff import Backoff
+from dkronpy.util.files.durable import replace_file
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import start_critical_task
 

@@ -14,8 +14,8 @@ import msgspec
 
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.runner.spool import replace_file, sync_directory
 from dkronpy.storage.store.embedded.file import has_moved, mark_as_moved
+from dkronpy.util.files.durable import replace_file, sync_directory
 
 ETCD_SOCKET_NAME: Final = "client:0"
 """etcd requires the form HOST:PORT even for the name of a Unix socket."""

@@ -23,7 +23,7 @@ from dkronpy.cluster.replication.peer_probe import (
     RetryLater,
 )
 from dkronpy.cluster.replication.peer_search import MAX_DISCOVERY_SECONDS
-from dkronpy.runner.spool import replace_file
+from dkronpy.util.files.durable import replace_file
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,8 @@ from functools import cached_property
 from itertools import product
 
 from dkronpy.core.model.auth.indexes import RoleIndex
-from dkronpy.core.model.auth.roles import Access, Permission, Refusal, Role, describe_allowed, matches_any
+from dkronpy.core.model.auth.role_limits import Refusal, describe_allowed
+from dkronpy.core.model.auth.roles import Access, Permission, Role, matches_any
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, strip_tag_count
 from dkronpy.core.model.outage import OWNER_CHANNEL

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple, cast
 
 import msgspec
 
-from dkronpy.core.model.requests import CLOCK_TOLERANCE_NS, TriggerSpec
+from dkronpy.core.model.trigger_requests import CLOCK_TOLERANCE_NS, TriggerSpec
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import LAST_SECOND, Zone, zone_or_default
 from dkronpy.core.values.environment import find_env_mistakes, format_environment

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import quote, unquote
 
-from dkronpy.core.model.requests import to_trigger
 from dkronpy.core.model.runs.execution import Trigger
+from dkronpy.core.model.trigger_requests import to_trigger
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import MILLISECOND, MINUTE, TimeNs
 from dkronpy.features.dsari.kinds import FILE_MARKS

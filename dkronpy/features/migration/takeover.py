@@ -16,7 +16,7 @@ from dkronpy.api.jobs.restore import JobBackup
 from dkronpy.cluster.config import TakeOver
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.model.nodes.member import Member, has_zero_count
-from dkronpy.core.model.requests import parse_execution
+from dkronpy.core.model.runs.execution_spec import parse_execution
 from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import SECOND, TimeNs

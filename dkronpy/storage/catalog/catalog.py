@@ -11,6 +11,7 @@ from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.catalog.recent_edits import RecentEdits
 from dkronpy.storage.catalog.writers.accounts import RoleWriter, TokenWriter, WebSessionWriter
 from dkronpy.storage.catalog.writers.audit import Archive, ArchivedStore, Auditor
+from dkronpy.storage.catalog.writers.backfills import BackfillWriter
 from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
 from dkronpy.storage.catalog.writers.controls import (
     CalendarWriter,
@@ -18,11 +19,13 @@ from dkronpy.storage.catalog.writers.controls import (
     ControlWriter,
     ExecutorDescriptionWriter,
 )
-from dkronpy.storage.catalog.writers.external_runs import ExternalRunWriter, PingWriter
+from dkronpy.storage.catalog.writers.external_runs import ExternalRunWriter
 from dkronpy.storage.catalog.writers.idempotency import IdempotencyRecords
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+from dkronpy.storage.catalog.writers.links import LinkWriter
+from dkronpy.storage.catalog.writers.pings import PingWriter
 from dkronpy.storage.catalog.writers.renames import RenameWriter
-from dkronpy.storage.catalog.writers.requests import BackfillWriter, LeaderRequestWriter, LinkWriter
+from dkronpy.storage.catalog.writers.requests import LeaderRequestWriter
 from dkronpy.storage.catalog.writers.secrets import EncryptedRecords, JobSecretWriter, SecretCipher
 from dkronpy.storage.catalog.writers.trash import TrashWriter
 from dkronpy.storage.catalog.writers.trials import TrialWriter

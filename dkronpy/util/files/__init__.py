@@ -1,1 +1,1 @@
-"""Reads the files that users bring: text in any usual encoding, with YAML, JSON or TOML in it, and BoltDB."""
+"""Reads the files that users bring (text in any usual encoding, YAML, JSON, TOML, BoltDB), and writes durable files."""

@@ -20,8 +20,8 @@ from aiohttp import web
 
 from dkronpy.agent.features import FEATURE_KINDS, FEATURES
 from dkronpy.api.app import create_application
-from dkronpy.api.base.context import Services
 from dkronpy.api.base.job_json import JobJsonCache
+from dkronpy.api.base.services import Services
 from dkronpy.api.jobs.validation import validate_job
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport

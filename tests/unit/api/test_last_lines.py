@@ -1,6 +1,6 @@
 import pytest
 
-from dkronpy.api.runs.executions import last_line
+from dkronpy.api.runs.last_lines import last_line
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,8 @@ import re
 import pytest
 from botocore.exceptions import ClientError, NoCredentialsError
 
-from dkronpy.core.model.auth.roles import Access, Role, RoleLevel, find_refusals
+from dkronpy.core.model.auth.role_limits import find_refusals
+from dkronpy.core.model.auth.roles import Access, Role, RoleLevel
 from dkronpy.core.model.job import parse_job
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.options import executors

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
-from dkronpy.api.auth.accounts import parse_role
+from dkronpy.api.auth.roles import parse_role
 from dkronpy.api.base.responses import HttpError
 from dkronpy.api.cluster.routes import parse_settings
 from dkronpy.api.jobs.apply import check_job

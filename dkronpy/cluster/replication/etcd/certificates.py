@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from dkronpy.runner.spool import replace_file
+from dkronpy.util.files.durable import replace_file
 
 MEMBER_FILE_NAME: Final = "member.pem"
 """The file with the member's key and chain. etcd reads it for each connection."""

@@ -19,8 +19,8 @@ from typing import Final
 
 from dkronpy.cluster.replication.data_directory import ReplicationError
 from dkronpy.cluster.replication.etcd.versions import INSTALL_ADVICE, MIN_ETCD_VERSION, minor_version
-from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.system.watch import ProcessWatch
+from dkronpy.util.files.durable import sync_directory
 from dkronpy.util.tasks import wait_for_event
 
 STOP_TIMEOUT_SECONDS: Final = 3.0

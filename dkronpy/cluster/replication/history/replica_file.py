@@ -18,11 +18,11 @@ import msgspec
 from dkronpy.cluster.replication.history.entries import BatchPart, decode_batch, decode_part, digest
 from dkronpy.cluster.replication.history.log import START_POSITION, LogPosition
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.runner.spool import sync_directory
 from dkronpy.storage.history.changes import HistoryChange, RewriteFires, WriteRuns
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryRejectedError
 from dkronpy.storage.history.sqlite.database import FrozenFile, SqliteDatabase, inspect
 from dkronpy.storage.history.sqlite.history import on_connection
+from dkronpy.util.files.durable import sync_directory
 from dkronpy.util.tasks import shielded
 
 log = logging.getLogger(__name__)

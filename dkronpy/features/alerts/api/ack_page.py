@@ -27,7 +27,7 @@ from dkronpy.features.alerts.model.silence import DEFAULT_ACKNOWLEDGE_DURATION_N
 from dkronpy.features.alerts.store.caches import SilenceCache
 from dkronpy.features.alerts.store.silences import SilenceWriter, failing_since
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError
+from dkronpy.storage.catalog.writers.links import LinkExpiredError, LinkNotFoundError
 from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.store.contract import StoreError
 

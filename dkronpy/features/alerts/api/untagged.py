@@ -4,6 +4,7 @@ These routes list such jobs, and let an administrator choose between `one` node 
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 from typing import Annotated, Final
 
 import msgspec
@@ -17,7 +18,12 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.cluster.join_command import nodes_of
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.requests import UntaggedPlacement, UntaggedRequest
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import (
+    CHOICE,
+    List,
+    Name,
+)
 from dkronpy.features.alerts.kinds import SINGLE_NODE_JOBS
 from dkronpy.features.alerts.model import untagged as model
 from dkronpy.features.alerts.store.alarms import AlarmWriter
@@ -26,6 +32,18 @@ from dkronpy.util.time_slices import cooperatively
 
 MAX_CHANGED_JOBS: Final = 500
 _MAX_CONCURRENT_WRITES: Final = 25
+
+
+class UntaggedPlacement(StrEnum):
+    ONE = "one"
+    ALL = "all"
+
+
+class UntaggedRequest(Document, frozen=True, gc=False, omit_defaults=True):
+    run_on: Annotated[UntaggedPlacement, CHOICE]
+    jobs: List[Name] = ()
+
+
 _ChoiceBody = Annotated[UntaggedRequest, InBody(required=True)]
 
 

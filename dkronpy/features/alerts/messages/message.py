@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.util.plain_text import MAX_LINE_CHARS, sanitize_text, to_single_line
+from dkronpy.util.plain_text import sanitize_text, to_single_line, visible_lines
 
 # ---- Helpers for text.
 
@@ -32,10 +32,7 @@ def to_sentence(clause: str) -> str:
 
 
 def last_lines(output: bytes) -> str:
-    """Return the last lines of a program's output that are not blank, each cut to a sensible length."""
-    lines = [line.rstrip() for line in sanitize_text(output.decode("utf-8", "replace")).split("\n")]
-    shown = [line if len(line) <= MAX_LINE_CHARS else line[: MAX_LINE_CHARS - 1] + "…" for line in lines if line]
-    return "\n".join(shown[-MAX_OUTPUT_LINES:])
+    return "\n".join(visible_lines(output.decode("utf-8", "replace"))[-MAX_OUTPUT_LINES:])
 
 
 # ---- A message, independent of the channel, and its text.

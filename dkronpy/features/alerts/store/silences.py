@@ -24,7 +24,7 @@ from dkronpy.features.alerts.state.silences import find_blackout_errors, is_over
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError, LinkWriter
+from dkronpy.storage.catalog.writers.links import LinkExpiredError, LinkNotFoundError, LinkWriter
 from dkronpy.storage.catalog.writing import JobError, JobNotFoundError, NotBrokenError, Writer, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 

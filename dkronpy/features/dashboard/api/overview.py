@@ -13,7 +13,7 @@ from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.visibility import PerVisibility, Visibility
 from dkronpy.api.cluster.monitoring import HistoryCheck
-from dkronpy.api.jobs.schedules import NextFires
+from dkronpy.api.jobs.next_fires import NextFires
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import MemberStatus

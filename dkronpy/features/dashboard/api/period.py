@@ -20,7 +20,7 @@ from dkronpy.api.base.responses import invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
 from dkronpy.api.base.visibility import Visibility
-from dkronpy.api.runs.executions import read_last_lines
+from dkronpy.api.runs.last_lines import read_last_lines
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import Outage, OutageKind

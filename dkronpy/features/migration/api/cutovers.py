@@ -16,7 +16,8 @@ from dkronpy.api.base.parameters import InBody, WritableJob
 from dkronpy.api.base.responses import HttpError, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
-from dkronpy.core.model.auth.roles import Permission, find_refusals
+from dkronpy.core.model.auth.role_limits import find_refusals
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Time

@@ -14,12 +14,13 @@ from zoneinfo import ZoneInfo
 from dkronpy.api.jobs.validation import validate_job
 from dkronpy.client import Client, Job, NotFound, Refused
 from dkronpy.core.model import job as model
+from dkronpy.core.model.backup_fields import BackupCounters, parse_counters
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, has_zero_count
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.references import MAIL_SERVER, Reference, find_references
-from dkronpy.core.model.requests import BackupCounters, parse_counters, parse_execution
+from dkronpy.core.model.runs.execution_spec import parse_execution
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
 from dkronpy.core.options.hidden_options import mask_hidden_options
 from dkronpy.core.planner.chains import find_reachable

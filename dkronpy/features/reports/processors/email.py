@@ -4,7 +4,8 @@ import msgspec
 
 from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.options.processors import EmailProcessorConfig
-from dkronpy.features.alerts.messages.mail import Mailer, MailServer, choose_mail_server, choose_sender, compose_mail
+from dkronpy.features.alerts.messages.mail import Mailer, choose_mail_server, choose_sender, compose_mail
+from dkronpy.features.alerts.messages.smtp import MailServer
 from dkronpy.features.alerts.model.channel import Encryption
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.features.reports.processors.result import ProcessorInput, read_config_entry, write_execution_message

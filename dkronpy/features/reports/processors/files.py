@@ -12,7 +12,7 @@ from urllib.parse import quote
 from dkronpy.core.options.processors import FilesProcessorConfig
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.reports.processors.result import ProcessorInput
-from dkronpy.runner.spool import sync_directory
+from dkronpy.util.files.durable import sync_directory
 from dkronpy.util.threads import DaemonThreadPool
 
 _THREADS: Final = DaemonThreadPool("a directory of the files processor", max_threads=32)

@@ -192,7 +192,7 @@ async def test_links_are_not_logged(
 
     with caplog.at_level(logging.DEBUG):
         await api.post(made["path"])
-        monkeypatch.setattr("dkronpy.storage.catalog.writers.requests.LinkWriter.use", fail)
+        monkeypatch.setattr("dkronpy.storage.catalog.writers.links.LinkWriter.use", fail)
         await problem(await api.post(made["path"]), 500)
     logged = [f"{record.getMessage()} {vars(record)}" for record in caplog.records if record.name.startswith("dkronpy")]
     assert [line for line in logged if "signed link" in line and made["id"] in line]

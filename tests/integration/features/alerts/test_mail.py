@@ -128,7 +128,7 @@ async def test_a_server_that_rejects_hangs_or_is_away(monkeypatch: pytest.Monkey
         assert "552 5.3.4 too large" in await why(here.messenger.send("id", notification(failed("backup"))))
         server.reject = ""
         server.hanging = True
-        monkeypatch.setattr("dkronpy.features.alerts.messages.mail.CONFIRMATION_TIMEOUT_SECONDS", 0.2)
+        monkeypatch.setattr("dkronpy.features.alerts.messages.smtp.CONFIRMATION_TIMEOUT_SECONDS", 0.2)
         assert "did not answer in time" in await why(here.messenger.send("id", notification(failed("backup"))))
         monkeypatch.undo()
         server.hanging = False
@@ -203,7 +203,7 @@ async def test_a_password_is_not_sent_unencrypted_to_another_machine(monkeypatch
     with mail_server(login=("dkron", "geheim")) as server:
         here = world(server, mail_username="dkron", mail_password="geheim")
         await here.messenger.send("1", notification(failed("backup")))
-        monkeypatch.setattr("dkronpy.features.alerts.messages.mail.MailServer.is_local", False)
+        monkeypatch.setattr("dkronpy.features.alerts.messages.smtp.MailServer.is_local", False)
         assert "the password was not sent" in await why(here.messenger.send("2", notification(failed("backup"))))
         here.channel("ops", mail={"to": "ops@example.com", "encryption": "none"})
         await here.messenger.send("3", notification(failed("backup")))

@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 
 from dkronpy.api.base.requests import decode
 from dkronpy.cli.base.yaml_output import to_yaml
+from dkronpy.core.model.backup_fields import parse_counters
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, RetryPolicy, RetryTarget, parse_job
 from dkronpy.core.model.job_state import JobState, JobStatus
-from dkronpy.core.model.requests import parse_counters
 from dkronpy.core.values.environment import format_environment
 from dkronpy.core.values.fields import SpecError, check_name
 from dkronpy.core.values.units import SECOND

@@ -4,16 +4,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.auth.roles import (
-    BUILT_IN_ROLES,
-    FULL_ACCESS,
-    READ_ACCESS,
-    Access,
-    Role,
-    RoleLevel,
-    find_env_refusals,
-    find_refusals,
-)
+from dkronpy.core.model.auth.role_limits import find_env_refusals, find_refusals
+from dkronpy.core.model.auth.roles import BUILT_IN_ROLES, FULL_ACCESS, READ_ACCESS, Access, Role, RoleLevel
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.options import executors
 from dkronpy.core.options.options import PluginDescription

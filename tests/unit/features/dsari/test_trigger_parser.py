@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.requests import TriggerSpec, to_trigger
+from dkronpy.core.model.trigger_requests import TriggerSpec, to_trigger
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND

@@ -11,10 +11,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, cast
 
+from dkronpy.core.model.backup_fields import BackupCounters
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import replace_invalid_chars, to_job_name
 from dkronpy.core.model.nodes.member import has_zero_count, strip_tag_count
-from dkronpy.core.model.requests import IMPORTABLE_STATES, BackupCounters, ExecutionSpec
+from dkronpy.core.model.runs.execution_spec import IMPORTABLE_STATES, ExecutionSpec
 from dkronpy.core.options import executors
 from dkronpy.core.options.dkron_compat import amend_command
 from dkronpy.core.options.option_texts import options_as_text

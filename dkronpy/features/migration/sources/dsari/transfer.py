@@ -14,8 +14,8 @@ from typing import IO, Any, Final, NamedTuple
 
 from dkronpy.client import Client
 from dkronpy.core.model.job import parse_job
-from dkronpy.core.model.requests import MAX_OUTPUT_PART_BYTES, parse_execution
 from dkronpy.core.model.retention import retention_overrides
+from dkronpy.core.model.runs.execution_spec import MAX_OUTPUT_PART_BYTES, parse_execution
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import (

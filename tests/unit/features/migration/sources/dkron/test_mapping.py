@@ -7,8 +7,8 @@ import pytest
 
 from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.names import to_job_name
-from dkronpy.core.model.requests import parse_execution
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution_spec import parse_execution
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import DkronDump, DumpError, dump_from_documents, dump_from_pairs

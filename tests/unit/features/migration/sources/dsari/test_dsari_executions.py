@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.requests import MAX_OUTPUT_PART_BYTES
+from dkronpy.core.model.runs.execution_spec import MAX_OUTPUT_PART_BYTES
 from dkronpy.features.migration.sources.dsari.runs import DsariRun
 from dkronpy.features.migration.sources.dsari.transfer import (
     DsariOutputError,
