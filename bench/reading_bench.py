@@ -289,7 +289,9 @@ ROWS: Final = {
 @contextmanager
 def _checkout(source: Path, scale: int, kept: Path) -> Generator[Checkout]:
     with tempfile.TemporaryDirectory(prefix="dkron-bench-") as folder, ExitStack() as stack:
-        yield Checkout(source.resolve(), scale, kept.resolve(), Path(folder), stack)
+        checkout = Checkout(source.resolve(), scale, kept.resolve(), Path(folder), stack)
+        checkout.python("-m", "compileall", "-q", checkout.source / "dkronpy")
+        yield checkout
 
 
 def _format(row: Row, other: Row | None) -> str:
@@ -312,6 +314,9 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="dkron-bench-") as temporary:
         kept = options.keep or Path(temporary)
         kept.mkdir(parents=True, exist_ok=True)
+        # An installed package has bytecode. Without it, commands mostly measure the compiler.
+        os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+        os.environ["PYTHONPYCACHEPREFIX"] = str(kept.resolve() / "bytecode")
         for scale in options.scale:
             jobs = reading_data.JOBS * scale
             print(f"{jobs:,} jobs with {jobs * reading_data.RUNS_PER_JOB:,} runs", flush=True)

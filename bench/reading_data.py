@@ -8,7 +8,7 @@ import asyncio
 import random
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import cache
 from itertools import batched
 from pathlib import Path
@@ -32,7 +32,7 @@ def job_name(number: int) -> str:
     return f"{_TEAMS[number % len(_TEAMS)]}-task-{number}"
 
 
-def jobs(data: str, scale: int) -> Iterator[dict[str, object]]:
+def jobs(data: str, scale: int) -> Iterator[Mapping[str, object]]:
     """Yield the definitions of the jobs. None of them is due within the next two hours."""
     if data != "usual":
         for name in ("small", "large", "huge"):

@@ -1,4 +1,5 @@
-"""Reads and writes backup files: JSON lines, compressed with gzip. The last line has counts and a checksum."""
+"""Reads and writes backup files: JSON lines, compressed with Zstandard, or in format 1 with gzip. The last line has
+counts and a checksum."""
 
 import gzip
 import hashlib
@@ -7,6 +8,7 @@ import zlib
 from codecs import BOM_UTF8
 from collections import Counter
 from collections.abc import Iterator
+from compression import zstd
 from contextlib import suppress
 from io import BufferedIOBase
 from pathlib import Path
@@ -15,9 +17,10 @@ from typing import Final, Self
 
 import msgspec
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
-from dkronpy.util.files.kinds import BACKUP_PREFIX, GZIP_MAGIC, is_backup_start, kind_of_bytes
+from dkronpy.util.files.kinds import BACKUP_PREFIX, GZIP_MAGIC, ZSTD_MAGIC, is_backup_start, kind_of_bytes
 
 FORMAT_VERSION: Final = 2
 MAX_HEADER_BYTES: Final = 4096
@@ -64,6 +67,14 @@ class BackupOutput(msgspec.Struct, frozen=True, tag="output"):
     chunk: OutputChunk
 
 
+class _TextOutput(msgspec.Struct, frozen=True, tag="text"):
+    """How the file has a `BackupOutput` that is valid UTF-8, because Base64 compresses badly and slowly."""
+
+    key: ExecutionKey
+    offset: int
+    text: str
+
+
 class BackupStatistics(msgspec.Struct, frozen=True, tag="figures"):
     figures: JobStatistics
 
@@ -88,7 +99,21 @@ type BackupLine = (
     | BackupTrailer
 )
 _encode: Final = msgspec.json.Encoder().encode
-_decode: Final = msgspec.json.Decoder(BackupLine).decode
+_decode: Final = msgspec.json.Decoder(BackupLine | _TextOutput).decode
+
+
+def _encode_line(line: BackupLine) -> bytes:
+    if isinstance(line, BackupOutput):
+        with suppress(UnicodeDecodeError):
+            return _encode(_TextOutput(line.chunk.key, line.chunk.offset, line.chunk.data.decode()))
+    return _encode(line)
+
+
+def _decode_line(data: bytes) -> BackupLine:
+    line = _decode(data)
+    if isinstance(line, _TextOutput):
+        return BackupOutput(OutputChunk(*line.key, line.offset, line.text.encode()))
+    return line
 
 
 class BackupWriter:
@@ -111,15 +136,17 @@ class BackupWriter:
             raise BackupError(f"can't write {self._path}: {error.strerror}") from error
         self._temp_path = Path(name)
         self._raw = os.fdopen(descriptor, "wb")
-        self._file = gzip.GzipFile(self._path.name, "wb", 6, self._raw)
+        self._file = zstd.ZstdFile(self._raw, "wb")
         return self
 
     def write(self, line: BackupLine) -> None:
-        data = _encode(line) + b"\n"
+        data = _encode_line(line) + b"\n"
         self._checksum.update(data)
         self._counts[type(line)] += 1
         try:
             self._file.write(data)
+            if isinstance(line, BackupHeader):
+                self._file.flush()  # Only whole blocks can be unpacked, and `is_backup_start` gets few bytes.
         except OSError as error:
             raise BackupError(f"can't write {self._path}: {error.strerror}") from error
 
@@ -172,11 +199,15 @@ def read_backup(path: Path) -> Iterator[BackupLine]:
     try:
         with path.open("rb") as file:
             head = file.peek(MAX_HEADER_BYTES)[:MAX_HEADER_BYTES]
-            content = gzip.GzipFile(fileobj=file) if head.startswith(GZIP_MAGIC) else file
+            content: BufferedIOBase = file
+            if head.startswith(ZSTD_MAGIC):
+                content = zstd.ZstdFile(file)
+            elif head.startswith(GZIP_MAGIC):
+                content = gzip.GzipFile(fileobj=file)
             yield from _parse_lines(content, path, head)
     except EOFError:
         raise BackupError(f"{path} is incomplete: its end is missing; {_COPY_HINT}") from None
-    except (gzip.BadGzipFile, zlib.error, msgspec.DecodeError, UnicodeDecodeError) as error:
+    except (zstd.ZstdError, gzip.BadGzipFile, zlib.error, msgspec.DecodeError, UnicodeDecodeError) as error:
         raise BackupError(f"{path} is damaged: {error}; {_COPY_HINT}") from error
     except OSError as error:
         raise BackupError(f"can't read {path}: {error.strerror or error}") from error
@@ -190,7 +221,7 @@ def _parse_lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Back
         kind = kind_of_bytes(head, str(path))
         raise BackupError(f"{path} is not a backup{f': it is {kind}' if kind else ''}")
     while data:
-        line = _decode(data)
+        line = _decode_line(data)
         match line:
             case BackupHeader(format=format_version) if format_version > FORMAT_VERSION:
                 fix = "restore it with that version or a later one"
@@ -198,7 +229,7 @@ def _parse_lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Back
             case BackupTrailer():
                 if line != _build_trailer(counts, checksum.hexdigest()):
                     raise BackupError(f"{path} is damaged: its checksum does not match; {_COPY_HINT}")
-                if file.read(1):  # this also checks gzip's own checksum
+                if file.read(1):  # this also checks the end of the compressed data
                     raise BackupError(f"{path} is damaged: there is data after its end; {_COPY_HINT}")
                 return
             case _:
@@ -206,4 +237,4 @@ def _parse_lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Back
                 counts[type(line)] += 1
                 yield line
         data = file.readline()
-    raise EOFError  # as gzip does for a compressed file whose end is missing
+    raise EOFError  # as for a compressed file whose end is missing

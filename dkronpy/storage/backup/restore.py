@@ -3,12 +3,13 @@ servers from starting. Jobs are written last, because servers of release 0.4.0 d
 
 import asyncio
 from collections.abc import Awaitable, Callable, Container, Mapping
-from itertools import islice, starmap
+from itertools import starmap
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Pause
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
@@ -36,7 +37,7 @@ backup, and they only obey a higher epoch."""
 _MAX_COMMIT_BYTES: Final = 200_000
 """This is well below every store's limit, whatever its overhead for keys."""
 _AFTER_ALL_AUDIT_IDS: Final = "~"
-_RECORDS_PER_WRITE: Final = 100
+_RECORDS_PER_WRITE: Final = 500
 _OUTPUT_BYTES_PER_WRITE: Final = 1_000_000
 _NO_KEYS: Final = SecretCipher(tuple)
 _ROLLBACK: Final = b'"rollback"'
@@ -87,8 +88,7 @@ async def restore(
     await store.commit([], [Put(keys.restore_marker, _ROLLBACK if is_rollback else _PLAIN_RESTORE)])
     await _put_all(store, credentials)
     await _make_empty(store, history, keys, {keys.restore_marker, *credentials})
-    line_count = len(credentials) + await _write_history(path, history, progress)
-    line_count += await _write_audit_events(path, history, keys)
+    line_count = len(credentials) + await _write_history(path, history, keys, progress)
     if paused_at is not None:
         values.pop(keys.pause(), None)
         pause = Pause(paused_at, reason="restored from a backup", by="dkron restore", restored=True)
@@ -129,18 +129,6 @@ async def _put_all(store: Store, values: Mapping[str, bytes], progress: Callable
 def _belongs_in_history(value: BackupValue, history: History, keys: Keys) -> bool:
     """Return whether a value is an audit event that goes to the history. The store only has room for recent events."""
     return history.audit_log is not None and keys.split(keys.root + value.key)[0] == keys.audit_event.name
-
-
-async def _write_audit_events(path: Path, history: History, keys: Keys) -> int:
-    """Write the audit events to the history, and return their number."""
-    all_values = (line for line in read_backup(path) if isinstance(line, BackupValue))
-    values = (line for line in all_values if _belongs_in_history(line, history, keys))
-    events = ((keys.split(keys.root + line.key)[1], keys.audit_event.decode(line.value)) for line in values)
-    line_count = 0
-    while history.audit_log is not None and (batch := dict(islice(events, _RECORDS_PER_WRITE))):
-        await history.audit_log.write(batch)
-        line_count += len(batch)
-    return line_count
 
 
 async def _check_no_leader(store: Store, keys: Keys) -> None:
@@ -186,19 +174,21 @@ async def _make_empty(store: Store, history: History, keys: Keys, kept: Containe
     await history.clear_daily_counts()  # Deleted executions still count, so the restored ones would count twice.
 
 
-async def _write_history(path: Path, history: History, progress: Callable[[int], None]) -> int:
+async def _write_history(path: Path, history: History, keys: Keys, progress: Callable[[int], None]) -> int:
     executions: list[Execution] = []
     chunks: list[OutputChunk] = []
     statistics: list[JobStatistics] = []
+    events: dict[str, AuditEvent] = {}
     line_count = size = 0
 
     async def write() -> None:
-        nonlocal line_count, size
+        nonlocal size
         await history.write(executions, chunks)
         await history.write_statistics(statistics)
-        line_count += len(executions) + len(chunks) + len(statistics)
+        if events and history.audit_log is not None:
+            await history.audit_log.write(events)
         size = 0
-        for written in (executions, chunks, statistics):
+        for written in (executions, chunks, statistics, events):
             written.clear()
 
     for line in read_backup(path):
@@ -210,9 +200,12 @@ async def _write_history(path: Path, history: History, progress: Callable[[int],
                 size += len(chunk.data)
             case BackupStatistics(job_statistics):
                 statistics.append(job_statistics)
+            case BackupValue(key, value) if _belongs_in_history(line, history, keys):
+                events[keys.split(keys.root + key)[1]] = keys.audit_event.decode(value)
             case _:
                 continue
-        if len(executions) + len(chunks) + len(statistics) >= _RECORDS_PER_WRITE or size >= _OUTPUT_BYTES_PER_WRITE:
+        line_count += 1
+        if line_count % _RECORDS_PER_WRITE == 0 or size >= _OUTPUT_BYTES_PER_WRITE:
             await write()
             progress(line_count)
     await write()

@@ -5,7 +5,7 @@ on supplies all changes up to the marker. The history is read afterwards, withou
 would schedule or start again. A fire is a time at which a job is due, and a `group` is the id of a run."""
 
 import uuid
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing, suppress
 
 from msgspec.structs import replace
@@ -16,7 +16,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, Cursor
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk, Trigger
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.planner.backfills import backfill_progress
 from dkronpy.core.planner.state.rename import RenameStage
@@ -38,7 +38,7 @@ from dkronpy.storage.backup.file import (
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import OnBackup
 from dkronpy.storage.catalog.mirror import check_restore_finished
-from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History, HistoryError
+from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History, HistoryError, StoredOutput
 from dkronpy.storage.history.rules import is_deleted_until
 from dkronpy.storage.store.collector import ChangeCollector
 from dkronpy.storage.store.contract import CompactedError, Delete, Put, Store, list_all, list_pages
@@ -46,8 +46,9 @@ from dkronpy.storage.store.contract import CompactedError, Delete, Put, Store, l
 PAGE_ENTRIES = 1000
 UNLIMITED_PAGE_ENTRIES = 1 << 31
 """A page size that lists all keys at once, and so at one revision."""
-_RECORDS_PER_READ = 50
+_RECORDS_PER_READ = 1000
 _OUTPUT_BYTES_PER_LINE = 256_000
+_OUTPUT_BYTES_PER_READ = 16_000_000
 _MOVING_STAGES = (RenameStage.RECORDS, RenameStage.HISTORY)
 
 _WriteLine = Callable[[BackupLine], None]
@@ -76,17 +77,14 @@ async def take_backup(
     lines = len(values) + await _write_audit_events(history, keys, values, write)
     snapshot = _BackupSnapshot(values, keys)
     next_to_move = await _find_next_to_move(history, snapshot.former_names)
-    for start in range(0, len(snapshot.in_flight), _RECORDS_PER_READ):
-        part = list(snapshot.in_flight)[start : start + _RECORDS_PER_READ]
-        lines += await _write_outputs(history, part, write)
+    lines += await _write_outputs(history, snapshot.in_flight.values(), write)
     cursor: str | None = ""
     while cursor is not None:
         part = await history.query(ExecutionQuery(), limit=_RECORDS_PER_READ, cursor=cursor or None)
         kept = [execution for execution in part.executions if snapshot.includes(execution)]
         for execution in kept:
             write(BackupExecution(execution))
-        # `output_size` can't rule out output: it comes from a report, which a lost run never sent.
-        with_output = [each.key for each in kept if each.state.may_have_run and each.key not in snapshot.in_flight]
+        with_output = [each for each in kept if each.state.may_have_run and each.key not in snapshot.in_flight]
         lines += len(kept) + await _write_outputs(history, with_output, write)
         progress(lines)
         cursor = part.cursor
@@ -122,23 +120,44 @@ async def _write_audit_events(history: History, keys: Keys, values: Collection[s
     return lines
 
 
-async def _write_outputs(history: History, keys: Sequence[ExecutionKey], write: _WriteLine) -> int:
-    tails = await history.read_tails(keys, tail=_OUTPUT_BYTES_PER_LINE) if keys else {}
+async def _write_outputs(history: History, executions: Iterable[Execution], write: _WriteLine) -> int:
     lines = 0
-    for key, tail in tails.items():
-        offset = 0
-        while offset < tail.start:
-            limit = min(_OUTPUT_BYTES_PER_LINE, tail.start - offset)
-            part = await history.read_output(*key, offset=offset, limit=limit)
-            if not part.data or part.start >= tail.start:
-                break
-            write(BackupOutput(OutputChunk(*key, part.start, part.data)))
-            lines += 1
-            offset = part.start + len(part.data)
-        if tail.data:
-            write(BackupOutput(OutputChunk(*key, tail.start, tail.data)))
-            lines += 1
+    for keys in _split_into_reads(executions):
+        for key, tail in (await history.read_tails(keys, tail=_OUTPUT_BYTES_PER_LINE)).items():
+            lines += await _write_output(history, key, tail, write)
     return lines
+
+
+def _split_into_reads(executions: Iterable[Execution]) -> Iterator[list[ExecutionKey]]:
+    """Yield the keys in groups whose tails fit into memory."""
+    keys: list[ExecutionKey] = []
+    size = 0
+    for execution in executions:
+        keys.append(execution.key)
+        # `output_size` comes from a report, which a lost run never sent.
+        is_known = execution.state.is_final and execution.state is not ExecutionState.LOST
+        size += min(execution.output_size, _OUTPUT_BYTES_PER_LINE) if is_known else _OUTPUT_BYTES_PER_LINE
+        if size >= _OUTPUT_BYTES_PER_READ or len(keys) == _RECORDS_PER_READ:
+            yield keys
+            keys = []
+            size = 0
+    if keys:
+        yield keys
+
+
+async def _write_output(history: History, key: ExecutionKey, tail: StoredOutput, write: _WriteLine) -> int:
+    """Write each kept byte once: those before the tail, then the tail."""
+    lines = offset = 0
+    while offset < tail.start:
+        part = await history.read_output(*key, offset=offset, limit=min(_OUTPUT_BYTES_PER_LINE, tail.start - offset))
+        if not part.data or part.start >= tail.start:
+            break
+        write(BackupOutput(OutputChunk(*key, part.start, part.data[: tail.start - part.start])))
+        lines += 1
+        offset = part.start + len(part.data)
+    if tail.data:
+        write(BackupOutput(OutputChunk(*key, tail.start, tail.data)))
+    return lines + bool(tail.data)
 
 
 async def _read_store(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:

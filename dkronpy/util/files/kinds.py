@@ -3,11 +3,13 @@
 import re
 import zlib
 from codecs import BOM_UTF8
+from compression import zstd
 from typing import Any, Final, cast
 
 GZIP_MAGIC: Final = b"\x1f\x8b"
+ZSTD_MAGIC: Final = b"\x28\xb5\x2f\xfd"
 BACKUP_PREFIX: Final = b'{"type":"backup"'
-_ARCHIVE_MAGICS: Final = (GZIP_MAGIC, b"PK\x03\x04", b"7z\xbc\xaf", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd")
+_ARCHIVE_MAGICS: Final = (GZIP_MAGIC, b"PK\x03\x04", b"7z\xbc\xaf", b"BZh", b"\xfd7zXZ", ZSTD_MAGIC)
 _BOLTDB_MAGIC: Final = 0xED0CDAED.to_bytes(4, "little")
 _DKRON_SNAPSHOT_PREFIX: Final = b"*3\r\n$3\r\nset\r\n"
 RAFT_FILE_HINT: Final = "a part of the data of a Dkron 2 to 4: use dkron import dkron with its data directory"
@@ -69,9 +71,11 @@ def kind_of_document(value: object, name: str) -> str:
 
 def is_backup_start(head: bytes) -> bool:
     """Return whether a file is a backup, compressed or not, from its first bytes."""
-    if head.startswith(GZIP_MAGIC):
-        try:
+    try:
+        if head.startswith(GZIP_MAGIC):
             head = zlib.decompressobj(wbits=31).decompress(head, len(BACKUP_PREFIX))
-        except zlib.error:
-            return False
+        elif head.startswith(ZSTD_MAGIC):
+            head = zstd.ZstdDecompressor().decompress(head, len(BACKUP_PREFIX))
+    except zlib.error, zstd.ZstdError:
+        return False
     return head.removeprefix(BOM_UTF8).startswith(BACKUP_PREFIX)

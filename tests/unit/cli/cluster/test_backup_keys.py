@@ -2,8 +2,8 @@
 
 import asyncio
 import base64
-import gzip
 import stat
+from compression import zstd
 from pathlib import Path
 
 import pytest
@@ -91,7 +91,7 @@ def test_the_keys_of_links_and_pings_are_encrypted(dkron):
     put(OLD, JOB | URLS)
     assert dkron("backup", "b", "--data-dir=old").code == 0
     assert {line.key for line in read_backup(Path("b")) if isinstance(line, BackupValue)} == {*JOB, "links/pay/once"}
-    assert b"cdcd" not in gzip.decompress(Path("b").read_bytes())
+    assert b"cdcd" not in zstd.decompress(Path("b").read_bytes())
     assert dkron("restore", "b", "--data-dir=new").code == 0
     assert held(NEW) == encoded(JOB | URLS)
 

@@ -6,6 +6,7 @@ import random
 import resource
 import stat
 import tempfile
+from compression import zstd
 from pathlib import Path
 
 import pytest
@@ -33,6 +34,7 @@ LINES: list[BackupLine] = [
     BackupValue("cursor", bytes(range(256))),
     BackupExecution(Execution("größe", 5, 1, "n1", ExecutionState.SUCCESS, finished=6, env={"A": "1"})),
     BackupOutput(OutputChunk("größe", 5, 1, "n1", 100, b"\xff\0\n")),
+    BackupOutput(OutputChunk("größe", 5, 1, "n1", 103, '\ufeff"größe"\0\x1b\u2028\r\n'.encode())),
     BackupStatistics(JobStatistics("größe", 1, 0, RunStatistics(0, 1, observed=1), None, b"\xff\0\n")),
 ]
 
@@ -42,7 +44,7 @@ def write(path: Path) -> None:
         for line in LINES:
             writer.write(line)
         end = writer.finish()
-    assert (end.values, end.executions, end.outputs, end.figures) == (2, 1, 1, 1)
+    assert (end.values, end.executions, end.outputs, end.figures) == (2, 1, 2, 1)
 
 
 def test_reads_what_was_written_and_only_the_owner_may_read(tmp_path: Path) -> None:
@@ -106,6 +108,16 @@ def test_only_a_backup_or_an_empty_file_is_replaced(tmp_path: Path) -> None:
         assert path.read_bytes() == content
 
 
+def test_a_large_backup_is_recognised_and_replaced(tmp_path: Path) -> None:
+    path = tmp_path / "backup"
+    with BackupWriter(path) as writer:
+        writer.write(LINES[0])
+        writer.write(BackupValue("large", random.Random(1).randbytes(300_000)))
+        writer.finish()
+    write(path)
+    assert list(read_backup(path)) == LINES
+
+
 def test_a_full_disk_is_reported_and_leaves_nothing_behind(tmp_path: Path) -> None:
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (10, limits[1]))
@@ -131,10 +143,10 @@ def test_detects_any_damage(tmp_path: Path) -> None:
         torn[rng.randrange(10, len(whole))] ^= 1 << rng.randrange(8)
         path.write_bytes(torn)
         try:
-            assert list(read_backup(path)) == LINES  # a gzip flag without effect
+            assert list(read_backup(path)) == LINES  # a flag without effect
         except BackupError:
             continue
-    text = gzip.decompress(whole)
+    text = zstd.decompress(whole)
     for changed in (
         text.replace(b'"revision":7', b'"revision":8'),
         b"".join(text.splitlines(True)[:-1]),
@@ -152,8 +164,8 @@ def test_detects_any_damage(tmp_path: Path) -> None:
 def test_reads_a_decompressed_copy(tmp_path: Path) -> None:
     path = tmp_path / "backup"
     write(path)
-    text = gzip.decompress(path.read_bytes())
-    for copy in (text, b"\xef\xbb\xbf" + text):
+    text = zstd.decompress(path.read_bytes())
+    for copy in (text, b"\xef\xbb\xbf" + text, gzip.compress(text)):
         path.write_bytes(copy)
         assert list(read_backup(path)) == LINES
     for size in range(0, len(text), 7):
@@ -168,6 +180,7 @@ def test_reads_a_decompressed_copy(tmp_path: Path) -> None:
         (b"", "not a backup.*empty"),
         (b'[{"name": "a"}]', "JSON.*dkron import dkron.*dkron apply"),
         (gzip.compress(b"x" * 10_000_000), "not a backup.*unpack"),
+        (zstd.compress(b"x" * 10_000_000), "not a backup.*unpack"),
         (b"SQLite format 3\0", "not a backup.*database"),
         (bytes(5000), "is not a backup$"),
     ],
