@@ -1,15 +1,14 @@
 """Checks a store that is backed up or restored for things that the server lacks, such as encryption keys."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
+from dkronpy.agent.features import FEATURES
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.references import Reference, find_references
-from dkronpy.features.alerts.kinds import CHANNELS
-from dkronpy.features.alerts.messages.owners import find_mail_server_channel
-from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.catalog.kinds import RecordKind
+from dkronpy.storage.catalog.kinds import AnyKind
 from dkronpy.storage.catalog.resources import ClusterResources
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.secrets import JobSecretWriter, SecretCipher
@@ -17,11 +16,11 @@ from dkronpy.storage.store.contract import Store
 
 
 async def find_undecryptable(store: Store, keys: Keys, encryption_keys: Sequence[bytes]) -> list[str]:
-    """Return the alert channels and secrets that these keys can't decrypt, as `channel ops` or `secret db`."""
+    """Return the records with secrets that these keys can't decrypt, as `channel ops` or `secret db`."""
     encryption = SecretCipher(lambda: encryption_keys)
     names: list[str] = []
     for label, kind, owner in (
-        ("channel", keys.of(CHANNELS), ChannelWriter.secret_name_format),
+        *(encrypted for feature in FEATURES for encrypted in feature.encrypted_kinds),
         ("secret", keys.secret, JobSecretWriter.secret_name_format),
     ):
         for name, record in (await _load_records(store, keys, kind)).items():
@@ -36,23 +35,25 @@ async def needs_key(store: Store, keys: Keys, key: bytes, others: Sequence[bytes
 
 
 async def find_missing_references(store: Store, keys: Keys, settings: Settings) -> list[str]:
-    """Return warnings about jobs that need a calendar, an alert channel, a secret or a mail server that is missing."""
+    """Return warnings about jobs that need a calendar, a channel, a secret or a mail server that is missing."""
     jobs_by_reference: dict[Reference, list[str]] = {}
     for name, job in (await _load_records(store, keys, keys.job)).items():
         if not job.value.pruned:
             for reference in find_references(job.value):
                 jobs_by_reference.setdefault(reference, []).append(name)
     calendars = await _load_records(store, keys, keys.calendar)
-    channels = await _load_records(store, keys, keys.of(CHANNELS))
-    return ClusterResources(
+    resources = ClusterResources(
         calendars={name for name, record in calendars.items() if record.value.calendar is not None},
-        channels=channels,
+        channels=(),
         secrets=await _load_records(store, keys, keys.secret),
-        mail=bool(settings.mail_host or find_mail_server_channel(channels, settings)),
-    ).warnings(jobs_by_reference)
+        mail=bool(settings.mail_host),
+    )
+    for feature in FEATURES:
+        resources = await feature.add_resources(resources, partial(_load_records, store, keys), settings)
+    return resources.warnings(jobs_by_reference)
 
 
-async def _load_records(store: Store, keys: Keys, kind: RecordKind[str, Any]) -> dict[str, Versioned[Any]]:
+async def _load_records(store: Store, keys: Keys, kind: AnyKind) -> dict[str, Versioned[Any]]:
     """Return all records of a kind, by name."""
     records: dict[str, Versioned[Any]] = {}
     after = ""

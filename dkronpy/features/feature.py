@@ -2,7 +2,7 @@
 `FeatureHost` is what the server offers in return."""
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
@@ -21,9 +21,14 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.kinds import AnyKind
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.resources import ClusterResources
+from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import WriteHooks
 from dkronpy.storage.history.contract import History
 from dkronpy.storage.store.contract import Store
+
+type RecordLoader = Callable[[AnyKind], Awaitable[Mapping[str, Versioned[Any]]]]
+"""Reads all records of a kind from a store, by name."""
 
 
 class Feature:
@@ -31,6 +36,8 @@ class Feature:
     StartError there. It only sets the attributes that it needs."""
 
     kinds: ClassVar[Sequence[AnyKind]] = ()
+    encrypted_kinds: ClassVar[Sequence[tuple[str, AnyKind, str]]] = ()
+    """The kinds whose records hold secrets: the word for one record, the kind, and its `secret_name_format`."""
     write_hooks: ClassVar[Sequence[WriteHooks]] = ()
     api_hooks: Sequence[ApiHooks] = ()
     term_tasks: Sequence[Callable[[TermContext], TermTask]] = ()
@@ -45,6 +52,11 @@ class Feature:
         self._host = host
         self.rpc_handlers: dict[str, Handler] = {}
         """The handlers for the RPC port, by path."""
+
+    @staticmethod
+    async def add_resources(known: ClusterResources, load: RecordLoader, settings: Settings) -> ClusterResources:
+        """Add the feature's resources that jobs can refer to, for a store that no server has open."""
+        return known
 
     def routes(self, context: ApiContext) -> Iterable[Resource]:
         return ()

@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from dkronpy.agent.features import FEATURE_KINDS
+from dkronpy.agent.features import FEATURE_KINDS, FEATURES
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.election.claims import claim_leadership
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
@@ -40,7 +40,6 @@ from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.features.alerts.store.silences import SilenceWriter
 from dkronpy.features.alerts.task import AlertTask
 from dkronpy.features.dashboard.store import SavedViewWriter
-from dkronpy.features.migration.store.migrations import MigrationWriteHooks
 from dkronpy.features.reports.monitor import ReceiverMonitor
 from dkronpy.features.reports.reporter import ReportTask
 from dkronpy.features.standby.copier import RecordCopier
@@ -49,7 +48,7 @@ from dkronpy.features.standby.model import Promotion, SyncRequest, SyncResponse
 from dkronpy.features.standby.replicator import StandbyReplicator
 from dkronpy.features.standby.responder import SyncResponder
 from dkronpy.features.standby.rules import SyncFailure
-from dkronpy.features.standby.store import DeletionMarkerHooks, PairingWriter, pairing_of
+from dkronpy.features.standby.store import PairingWriter, pairing_of
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
@@ -130,7 +129,7 @@ class Region:
             self.history,
             time.time_ns,
             self._sealing,
-            hooks=[DeletionMarkerHooks(), MigrationWriteHooks()],
+            hooks=[hooks for feature in FEATURES for hooks in feature.write_hooks],
         )
         writing = self.store, self.mirror, time.time_ns
         self.pairings = PairingWriter(*writing)

@@ -18,9 +18,9 @@ from dkronpy.api.jobs.audit_log import describe_audit_event
 from dkronpy.cluster.config.values import SYSLOG
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.reports.processors.syslog import connect_to_syslog, local_header, send_lines
 from dkronpy.util.files.durable import replace_file
 from dkronpy.util.logs import FirstFailureLogger
+from dkronpy.util.net.syslog import connect_to_syslog, local_header, send_lines
 from dkronpy.util.tasks import shielded, wait_for_event
 from dkronpy.util.threads import DaemonThreadPool
 

@@ -151,7 +151,7 @@ class LinkOwners(ContextUser):
     async def store_owners(self, name: str = "") -> None:
         """Store each link's owner, so that a later holder of the same name does not inherit the link. Also store why
         the owner lost access, which a standby cluster can't find out. `name` selects one owner. Raises StoreError."""
-        if self._context.is_standby:
+        if self._context.is_held:
             return
         for job, id, link in [*self.usable_links(name)]:
             if (owner := self.find_owner(link)) is not None:

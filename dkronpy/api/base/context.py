@@ -22,7 +22,7 @@ from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.records import Pause
-from dkronpy.core.model.references import Reference
+from dkronpy.core.model.references import Reference, ReferenceKind
 from dkronpy.core.planner.teams import may_run_on
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.schedule.wording import TimeFormatter
@@ -56,35 +56,31 @@ class ApiHooks:
         """Return the jobs with a property that only the feature knows. `mark` is its name as a query parameter."""
         return ()
 
-    def channels(self) -> Collection[str]:
-        """Return the channels that jobs can name."""
+    def resources(self, kind: ReferenceKind, settings: Settings) -> Collection[str]:
+        """Return the names of the feature's resources of a kind that jobs refer to."""
         return ()
 
-    def channels_by_rule(self, job: Job) -> Iterable[str]:
-        """Return the channels whose rules select the job by a property that its author sets, such as its owner."""
+    def implied_references(self, job: Job) -> Iterable[Reference]:
+        """Return what the job uses without naming it, because of a property that its author sets, such as its owner."""
         return ()
 
     def rename_notices(self, scope: CallerScope, old: Job, new: Job) -> Iterable[str]:
         """Return what changes for a renamed job, because patterns match only one of its names."""
         return ()
 
-    def has_mail_server(self, settings: Settings) -> bool:
-        """Whether the owners of jobs can get mail although the settings name no mail server."""
-        return False
-
-    def alarms(self) -> Iterable[str]:
-        """Return the names of the cluster's open alarms."""
+    def cluster_faults(self) -> Iterable[str]:
+        """Return the names of the faults that the feature has found anywhere in the cluster."""
         return ()
 
-    async def explain_notifications(self, context: ApiContext, query: ExplainRequest) -> ToldSchema | None:
-        """Return who was notified of a job's failure, or None if no failure is on record."""
+    async def explain_failure(self, context: ApiContext, query: ExplainRequest) -> ToldSchema | None:
+        """Return what the feature did about a job's failure, or None if it has no failure on record."""
         return None
 
     def check_write(self, request: Request) -> None:
         """Raise HttpError to refuse a request that may change something."""
 
-    def is_standby(self) -> bool:
-        """Whether this cluster stands by, so that another cluster is in charge of the jobs and their links."""
+    def is_held(self) -> bool:
+        """Whether the feature holds back all scheduled runs, because this cluster is not in charge of the jobs."""
         return False
 
     def pause(self) -> Pause | None:
@@ -121,7 +117,7 @@ class ApiContext:
         return {name for hooks in self.hooks for name in hooks.jobs_marked(mark)}
 
     def channels_by_rule(self, job: Job) -> list[str]:
-        return [name for hooks in self.hooks for name in hooks.channels_by_rule(job)]
+        return [used.name for hooks in self.hooks for used in hooks.implied_references(job) if used.kind == "channel"]
 
     def usable_secrets(self, request: Request, permission: Permission = Permission.EDIT) -> Container[str]:
         """Return the names of the secrets that the caller may change and use in jobs. With `Permission.VIEW`, return
@@ -149,21 +145,23 @@ class ApiContext:
     def provisions(self) -> ClusterResources:
         """The calendars, channels, secrets and mail server that jobs can rely on now."""
         mirror = self.services.mirror
-        settings = self.services.settings()
-        mail = bool(settings.mail_host or any(hooks.has_mail_server(settings) for hooks in self.hooks))
+        mail = bool(self.services.settings().mail_host or self._resources("mail"))
         return ClusterResources(self.calendar_names, self.channels, mirror.secrets, mail)
 
     @property
     def channels(self) -> Collection[str]:
-        """The names of the existing channels. At most one feature has any."""
+        return self._resources("channel")
+
+    def _resources(self, kind: ReferenceKind) -> Collection[str]:
+        """Return the names of the features' resources of a kind. At most one feature has any."""
         for hooks in self.hooks:
-            if names := hooks.channels():
+            if names := hooks.resources(kind, self.services.settings()):
                 return names
         return ()
 
     @property
-    def is_standby(self) -> bool:
-        return any(hooks.is_standby() for hooks in self.hooks)
+    def is_held(self) -> bool:
+        return any(hooks.is_held() for hooks in self.hooks)
 
     @property
     def shown_pause(self) -> Pause | None:

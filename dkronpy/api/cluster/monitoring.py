@@ -130,7 +130,7 @@ class HealthRoutes(ContextResource, tag="cluster"):
         if any(any(find_jobs_needing(self._mirror, reference)) for reference in missing):
             problem = "jobs lack a channel, a secret, a calendar or a way to mail their owners"
             warnings.append(f"{problem}: dkron status names them")
-        alarms = [name for hooks in self._context.hooks for name in hooks.alarms()]
+        alarms = [name for hooks in self._context.hooks for name in hooks.cluster_faults()]
         body = HealthSchema(
             status="unhealthy" if issues else "healthy",
             leader=self._cluster.is_leader(),

@@ -40,7 +40,7 @@ class PauseRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/pause", Permission.SIGN_IN)
     async def paused(self, request: Request) -> PauseSchema:
         """Whether all scheduling is paused."""
-        return describe_pause(self._context.shown_pause, standby=self._context.is_standby)
+        return describe_pause(self._context.shown_pause, standby=self._context.is_held)
 
     @route("POST /v1/pause", Permission.ADMIN, errors=[503, 507])
     async def pause(self, request: Request, body: Annotated[JsonObject, _PAUSE_BODY]) -> PauseSchema:

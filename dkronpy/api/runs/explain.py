@@ -164,7 +164,7 @@ class ExplainRoutes(ContextResource, tag="schedules"):
 
     async def _explain_notifications(self, query: ExplainRequest) -> schemas.ToldSchema | None:
         for hooks in self._context.hooks:
-            if (explanation := await hooks.explain_notifications(self._context, query)) is not None:
+            if (explanation := await hooks.explain_failure(self._context, query)) is not None:
                 return explanation
         return None
 

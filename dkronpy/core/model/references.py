@@ -6,11 +6,13 @@ from dkronpy.core.model.auth.credentials import find_job_secrets
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL, NotifySettings
 
+type ReferenceKind = Literal["address", "calendar", "channel", "mail", "secret"]
+
 
 class Reference(NamedTuple):
     """Something that must exist for a job to run and report as its definition says."""
 
-    kind: Literal["address", "calendar", "channel", "mail", "secret"]
+    kind: ReferenceKind
     name: str = ""
 
 

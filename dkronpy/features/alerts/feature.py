@@ -1,6 +1,7 @@
 """Builds the parts of the alerts feature, and registers their routes, tasks and health checks with the server."""
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 
 from dkronpy.api.base.context import ApiContext
@@ -19,6 +20,7 @@ from dkronpy.features.alerts.kinds import ALERT_RECORD_KINDS, CHANNELS, SILENCES
 from dkronpy.features.alerts.messages.gathering import FactGatherer
 from dkronpy.features.alerts.messages.messenger import Messenger
 from dkronpy.features.alerts.messages.output_mail import OutputMailer
+from dkronpy.features.alerts.messages.owners import find_mail_server_channel
 from dkronpy.features.alerts.metrics import AlertGauges
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.state.outbox import DeliveryResult
@@ -31,12 +33,14 @@ from dkronpy.features.alerts.watchdog import standstill
 from dkronpy.features.alerts.watchdog.cluster_faults import cluster_checks
 from dkronpy.features.alerts.watchdog.health_poller import HealthPoller
 from dkronpy.features.alerts.watchdog.watchdog import Watchdog
-from dkronpy.features.feature import Feature, FeatureHost
+from dkronpy.features.feature import Feature, FeatureHost, RecordLoader
+from dkronpy.storage.catalog.resources import ClusterResources
 from dkronpy.storage.catalog.tables import RecordChange
 
 
 class AlertsFeature(Feature):
     kinds = ALERT_RECORD_KINDS
+    encrypted_kinds = (("channel", CHANNELS, ChannelWriter.secret_name_format),)
 
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
@@ -78,6 +82,11 @@ class AlertsFeature(Feature):
         """Send what the receiver of a notification doesn't know yet from the mails with jobs' output."""
         news = await self.output_mailer.without_mailed_failures(notification)
         return DeliveryResult(id, self._host.local_now()) if news is None else await self.messenger.try_send(id, news)
+
+    @staticmethod
+    async def add_resources(known: ClusterResources, load: RecordLoader, settings: Settings) -> ClusterResources:
+        channels = await load(CHANNELS)
+        return replace(known, channels=channels, mail=known.mail or bool(find_mail_server_channel(channels, settings)))
 
     def routes(self, context: ApiContext) -> Iterable[Resource]:
         yield ChannelRoutes(context, self.channels, self.messenger)

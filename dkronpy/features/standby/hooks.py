@@ -30,7 +30,7 @@ class StandbyHooks(ApiHooks):
 
     def check_write(self, request: web.Request) -> None:
         """Refuse the request with status 409 if this is the standby, and the change belongs to the active cluster."""
-        if not self.is_standby() or (resource := request.match_info.route.resource) is None:
+        if not self.is_held() or (resource := request.match_info.route.resource) is None:
             return
         is_local = _LOCAL_REQUEST_PATTERN.search(f"{request.method} {resource.canonical}")
         if first_segment(resource.canonical) in _REPLICATED_RESOURCES and not is_local:
@@ -38,7 +38,7 @@ class StandbyHooks(ApiHooks):
             fix = f"send that to {other}, or take over with dkron standby promote"
             raise HttpError(409, f"this cluster stands by: {fix}")
 
-    def is_standby(self) -> bool:
+    def is_held(self) -> bool:
         return is_dormant(self._mirror)
 
     def pause(self) -> Pause | None:

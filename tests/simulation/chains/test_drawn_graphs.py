@@ -20,7 +20,6 @@ from tests.conftest import seeds
 from tests.simulation.chains.checker import ChainChecker, Key
 from tests.simulation.core.test_backfills import wanted
 from tests.simulation.core.test_scheduling import run
-from tests.simulation.replay.test_replay import replayed
 from tests.simulation.world import World
 
 POLICIES = (*[Concurrency.ALLOW] * 6, Concurrency.FORBID, Concurrency.QUEUE_ONE, Concurrency.QUEUE_NEWEST)
@@ -120,9 +119,3 @@ def test_the_checker_finds_runs_that_are_matched_by_time_alone(monkeypatch: pyte
     monkeypatch.setattr(dependents, "Kinship", lambda dependency, _: Kinship(dependency, lambda _: None))
     with pytest.raises(AssertionError, match="after its own parents"):
         play(0).check()
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", seeds(2, full=30))
-def test_a_replay_agrees(seed: int) -> None:
-    assert replayed(play(seed).world).deviations == []

@@ -11,14 +11,13 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 from tests.conftest import seeds
 from tests.simulation.chains.test_cases import Chain
-from tests.simulation.replay.test_replay import replayed
 from tests.simulation.world import World
 
 GRAPH = {"shared": "", "one": "", "two": "", "a": "shared one", "b": "shared two", "last": "a b"}
 
 
-@pytest.mark.parametrize("match", ParentMatch)
-def test_branches_meet_that_have_taken_different_runs_of_a_frequent_job(match: ParentMatch) -> None:
+def meet_after_different_runs(match: ParentMatch):
+    """Return a chain that has run for three days, and the runs of both branches on each day."""
     chain = Chain(**GRAPH)
     for name in "ab":
         chain.change(name, depends_on=replace(chain.store.jobs[name].depends_on, match=match, window=2 * HOUR))
@@ -31,8 +30,13 @@ def test_branches_meet_that_have_taken_different_runs_of_a_frequent_job(match: P
                 chain.run("shared")
             chain.run(root)
             days[-1].append(chain.end(branch))
+    return chain, days
+
+
+@pytest.mark.parametrize("match", ParentMatch)
+def test_branches_meet_that_have_taken_different_runs_of_a_frequent_job(match: ParentMatch) -> None:
+    chain, days = meet_after_different_runs(match)
     assert chain.joined() == days
-    assert replayed(chain).deviations == []
 
 
 @pytest.mark.parametrize("failing", ["one", "a"])

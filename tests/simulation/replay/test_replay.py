@@ -15,7 +15,6 @@ from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.timing import exclusions, fires
 from dkronpy.core.schedule import parse
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.model.cutover_rules import build_final_revisions, build_waiting_revision
 from dkronpy.features.replay.backups import read_recording_from_backup
 from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings
 from dkronpy.features.replay.period import replay
@@ -64,24 +63,6 @@ def test_a_period_may_begin_while_runs_are_queued() -> None:
     later = replayed(world, start=START + 150 * SECOND)
     assert later.deviations == []
     assert 0 < later.checked.total() < replayed(world).checked.total()
-
-
-def test_a_switch_from_another_scheduler_is_no_difference() -> None:
-    world = World(0, faults=False)
-    world.take_lead()
-    shadow = world.put(Job("moved", schedule="*/20 * * * * *", shadow=True, concurrency=Concurrency.FORBID))
-    world.advance(101 * SECOND)
-    waiting = world.put(build_waiting_revision(shadow, world.now))
-    world.advance(90 * SECOND)
-    world.trigger("moved")
-    world.advance(30 * SECOND)
-    for revision in build_final_revisions(waiting, {"": waiting.since + 10 * SECOND}, world.now):
-        world.writes_ahead = revision.since - world.now
-        world.put(revision)
-    world.advance(100 * SECOND)
-    findings = replayed(world)
-    assert findings.deviations == []
-    assert findings.checked[DecisionTopic.OUTCOME] == 16
 
 
 # ---- Changes of the rules.

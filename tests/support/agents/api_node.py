@@ -37,12 +37,9 @@ from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.dashboard.feature import DashboardFeature
-from dkronpy.features.drill.feature import DrillFeature
-from dkronpy.features.drill.model import DrillServerStatus, FaultInjection
 from dkronpy.features.dsari.feature import DsariFeature
 from dkronpy.features.dsari.model import SourceReport
 from dkronpy.features.feature import FeatureHost
-from dkronpy.features.migration.feature import MigrationFeature
 from dkronpy.features.standby.feature import StandbyFeature
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys, encode
@@ -102,8 +99,6 @@ class FakeCluster:
     removed: list[str] = field(default_factory=list)
     dismissed: list[str] = field(default_factory=list)
     deaf: list[str] = field(default_factory=list)
-    conditions: dict[str, DrillServerStatus] = field(default_factory=dict)
-    strikes: list[FaultInjection] = field(default_factory=list)
 
     def members(self) -> Sequence[Member]:
         tags = {"dkron_server": "true", "server": "true", "role": "dkron", "region": "global", "node": self.name}
@@ -140,13 +135,6 @@ class FakeCluster:
         if node.name in self.deaf:
             raise ConnectionError("no answer")
         self.dismissed.append(node.name)
-
-    async def ask(self, server: Member, strike: FaultInjection | None) -> DrillServerStatus:
-        self.strikes += [] if strike is None else [strike]
-        return self.conditions.get(server.name, DrillServerStatus(100))
-
-    async def refresh(self) -> str:
-        return "" if self.leader_name else "no server leads"
 
 
 @dataclass
@@ -275,6 +263,9 @@ async def api_node(
         now=now,
         local_now=now,
         is_leader=lambda: False,
+        leader=cluster.leader,
+        nodes=cluster.members,
+        faults=dict,
     )
     built = host.build(classes)
     if features:
@@ -311,15 +302,13 @@ async def _carry_out_renames(node: ApiNode) -> None:
 
 def _connect(node: ApiNode, host: FeatureHost) -> None:
     """Give the node the features' writers, and give the features the node's stand-ins for the outside."""
-    alerts, migration = host.get_feature(AlertsFeature), host.get_feature(MigrationFeature)
+    node.host = host
+    alerts = host.get_feature(AlertsFeature)
     node.channels, node.silences, node.alarms = alerts.channels, alerts.silences, alerts.alarms
-    node.moves, node.comparisons = migration.migrations, migration.comparisons
     node.pairings = host.get_feature(StandbyFeature).pairings
     node.views = host.get_feature(DashboardFeature).views
     alerts.messenger = node.messenger
-    migration.service.refresh = node.cluster.refresh
     host.get_feature(DsariFeature).sources = lambda: node.sources
-    host.get_feature(DrillFeature).service.request_status = node.cluster.ask
 
 
 GROUP = 1_795_000_000_000_000_000

@@ -15,10 +15,10 @@ import pytest
 from dkronpy.agent.server import audit_archive
 from dkronpy.agent.server.audit_archive import AuditArchive
 from dkronpy.core.model.auth.audit import AuditEvent
-from dkronpy.features.reports.processors import syslog
 from dkronpy.storage.catalog.writers.audit import ArchivedStore
 from dkronpy.storage.catalog.writers.controls import ControlWriter
 from dkronpy.storage.store.contract import StoreUnavailableError
+from dkronpy.util.net import syslog
 from tests.support.storage.memory_store import Fault, MemoryData
 from tests.support.waiting import eventually
 from tests.unit.storage.catalog.server import KEYS, NOW, server

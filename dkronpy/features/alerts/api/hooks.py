@@ -9,6 +9,7 @@ from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.names import matches_any_pattern
+from dkronpy.core.model.references import Reference, ReferenceKind
 from dkronpy.features.alerts.api.failure_finder import FailureFinder
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
 from dkronpy.features.alerts.messages.owners import find_mail_server_channel
@@ -35,15 +36,17 @@ class AlertHooks(ApiHooks):
 
         return ExtraFields(fields_of, silences.until or NEVER, SILENCES.name)
 
-    def channels(self) -> Collection[str]:
-        return self._channels
+    def resources(self, kind: ReferenceKind, settings: Settings) -> Collection[str]:
+        if kind == "mail" and (channel := find_mail_server_channel(self._channels, settings)):
+            return [channel]
+        return self._channels if kind == "channel" else ()
 
-    def channels_by_rule(self, job: Job) -> Iterable[str]:
-        """Leave out the rules that name jobs, because the channel's author chose them, and not the job's author."""
+    def implied_references(self, job: Job) -> Iterable[Reference]:
+        """Yield the channels whose rules select the job, except by its name: their authors chose that, not its own."""
         if job.notify.to is None:
             for name, channel in self._channel_index.get().candidates(job).items():
                 if any(not rule.jobs and rule_matches(rule, job) for rule in channel.rules):
-                    yield name
+                    yield Reference("channel", name)
 
     def rename_notices(self, scope: CallerScope, old: Job, new: Job) -> Iterable[str]:
         before = set(self._channel_index.get().recipients(old))
@@ -56,13 +59,10 @@ class AlertHooks(ApiHooks):
             if covers != matches_any_pattern(old.name, silence.value.jobs) and old.name not in silence.value.jobs:
                 yield f"silence {id} {'now' if covers else 'no longer'} covers it"
 
-    def has_mail_server(self, settings: Settings) -> bool:
-        return find_mail_server_channel(self._channels, settings) != ""
-
-    def alarms(self) -> Iterable[str]:
+    def cluster_faults(self) -> Iterable[str]:
         return open_alarms(self._mirror)
 
-    async def explain_notifications(self, context: ApiContext, query: ExplainRequest) -> ToldSchema | None:
+    async def explain_failure(self, context: ApiContext, query: ExplainRequest) -> ToldSchema | None:
         finder = FailureFinder(context, query.visibility, query.job)
         if query.run:
             failure = await finder.find_for_run(query.run)

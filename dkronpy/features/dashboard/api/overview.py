@@ -258,7 +258,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
             warnings=[*filter(scope.may_read, warnings), *self._dependency_warnings(visibility)],
             alarms=alarms,
             lag=round(next_fires.lag(now) / SECOND, 1),
-            pause=schemas.describe_pause(self._context.shown_pause, standby=self._context.is_standby),
+            pause=schemas.describe_pause(self._context.shown_pause, standby=self._context.is_held),
             members=MemberCountsSchema(
                 alive=sum(member.is_alive for member in members),
                 failed=sum(member.status is MemberStatus.FAILED for member in members),

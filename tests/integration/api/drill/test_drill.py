@@ -1,5 +1,6 @@
 """/v1/drill, with servers that only say what the test tells them."""
 
+from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.features.drill.model import SETTLE_TIMEOUT_NS, DrillFault, DrillServerStatus, FaultInjection
+from dkronpy.features.drill.service import DrillService
 from dkronpy.features.reports.receivers import end_report_receivers
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
@@ -24,8 +26,26 @@ FIRES = range(NOW + SECOND, NOW + 7 * SECOND, SECOND)
 """Those of the probe, if the server is back at `BACK`."""
 
 
+@dataclass
+class FakeServers:
+    conditions: dict[str, DrillServerStatus] = field(default_factory=dict)
+    strikes: list[FaultInjection] = field(default_factory=list)
+
+    async def ask(self, server: Member, strike: FaultInjection | None) -> DrillServerStatus:
+        self.strikes += [] if strike is None else [strike]
+        return self.conditions.get(server.name, DrillServerStatus(100))
+
+
+@pytest.fixture
+def servers(monkeypatch: pytest.MonkeyPatch) -> FakeServers:
+    servers = FakeServers()
+    monkeypatch.setattr(DrillService, "request_status", servers.ask)
+    return servers
+
+
 @pytest.fixture(autouse=True)
-async def _two_servers(node: ApiNode) -> None:
+async def _two_servers(servers: FakeServers, node: ApiNode) -> None:
+    node.servers = servers
     node.cluster.others = [OTHER]
     await node.write(Put(node.keys.epoch(), encode(Epoch(1, NODE, 0))))
 
@@ -54,12 +74,12 @@ async def probed(node: ApiNode) -> None:
 async def test_a_dry_run_changes_nothing(node: ApiNode, api: TestClient) -> None:
     drill = await begin(api, fault="freeze", dry_run=True)
     assert (drill["node"], drill["others"], drill["duration"], drill["no_probe"]) == (NODE, ["node2"], "10s", "")
-    assert (node.cluster.strikes, dict(node.mirror.jobs)) == ([], {})
+    assert (node.servers.strikes, dict(node.mirror.jobs)) == ([], {})
 
 
 async def test_a_drill_is_recorded_and_its_probe_expires_and_tells_nobody(node: ApiNode, api: TestClient) -> None:
     await begin(api, fault="freeze", duration="5s", node=NODE)
-    assert node.cluster.strikes == [FaultInjection(DrillFault.FREEZE, NODE, 1, AT, 5 * SECOND)]
+    assert node.servers.strikes == [FaultInjection(DrillFault.FREEZE, NODE, 1, AT, 5 * SECOND)]
     probe = node.mirror.jobs[DRILL_JOB_NAME].value
     assert (probe.notify.to, probe.expires_at) == ((), AT + 67 * SECOND)
     hooked = node.settings.with_values(cronitor_endpoint="http://127.0.0.1:1")
@@ -86,7 +106,7 @@ async def test_a_drill_is_recorded_and_its_probe_expires_and_tells_nobody(node: 
 )
 async def test_mistakes_harm_nobody(node: ApiNode, api: TestClient, body: dict[str, Any], field: str) -> None:
     assert await problem(await api.post("/v1/drill", json=body), 400, field)
-    assert node.cluster.strikes == []
+    assert node.servers.strikes == []
 
 
 async def test_a_cluster_that_is_not_fit_is_refused(node: ApiNode, api: TestClient) -> None:
@@ -94,11 +114,11 @@ async def test_a_cluster_that_is_not_fit_is_refused(node: ApiNode, api: TestClie
         return await problem(await api.post("/v1/drill", json=KILL | fields), 409)
 
     assert "node1 leads now, not node2" in await refusal(node="node2")
-    node.cluster.conditions[NODE] = DrillServerStatus(1)
+    node.servers.conditions[NODE] = DrillServerStatus(1)
     assert "process 1" in await refusal()
     node.cluster.leader_name = None
     assert "no server leads" in await refusal()
-    node.cluster.conditions["node2"] = DrillServerStatus(7, ("its clock is wrong",))
+    node.servers.conditions["node2"] = DrillServerStatus(7, ("its clock is wrong",))
     assert "node2: its clock is wrong" in await refusal()
     node.cluster.others = [OTHER.with_status(MemberStatus.FAILED)]
     assert "node2: it is not alive" in await refusal()
@@ -108,11 +128,11 @@ async def test_a_cluster_that_is_not_fit_is_refused(node: ApiNode, api: TestClie
     assert "no other server" in await refusal()
     await create(api, DRILL_JOB_NAME)
     assert "give that job another name" in await refusal()
-    assert node.cluster.strikes == []
+    assert node.servers.strikes == []
 
 
 async def test_the_probe_is_off_where_it_could_not_run(node: ApiNode, api: TestClient) -> None:
-    node.cluster.conditions["node2"] = DrillServerStatus(7, no_probe="allow-commands does not have this command")
+    node.servers.conditions["node2"] = DrillServerStatus(7, no_probe="allow-commands does not have this command")
     assert (await begin(api))["no_probe"] == "on node2, allow-commands does not have this command"
     assert node.mirror.jobs[DRILL_JOB_NAME].value.disabled
 
@@ -125,7 +145,7 @@ async def test_the_result_waits_for_the_server_and_for_every_fire(node: ApiNode,
     await node.write(Put(node.keys.epoch(), encode(Epoch(2, "node2", AT + SECOND // 4))))
     node.now = BACK + 3 * SECOND
     assert await result(api) is None
-    node.cluster.conditions = {
+    node.servers.conditions = {
         NODE: DrillServerStatus(8, awake=BACK),
         "node2": DrillServerStatus(7, ledger=(*FIRES, FIRES[2])),
     }
@@ -160,7 +180,7 @@ async def test_a_run_that_the_retention_may_have_deleted_is_not_missed(
     await node.finish(
         Execution("mine", fire, 1, NODE, ExecutionState.FAILED, fire=fire, started=fire, finished=fire, output_size=10)
     )
-    node.cluster.conditions[NODE] = DrillServerStatus(8, awake=BACK)
+    node.servers.conditions[NODE] = DrillServerStatus(8, awake=BACK)
     node.now = BACK + 3 * SECOND + SETTLE_TIMEOUT_NS
     shown = await result(api)
     assert (shown["passed"], [one["job"] for one in shown["missed"]]) == (not is_missed, ["mine"] * is_missed)
@@ -170,7 +190,7 @@ async def test_a_server_that_stays_away_fails_the_drill(node: ApiNode, api: Test
     await node.catalog.controls.drain("node2", by="anna")
     assert (await begin(api))["no_probe"] == "the other servers are drained"
     await node.finish(Execution("long", 5, 1, NODE, ExecutionState.LOST, finished=BACK, error="its runner is gone"))
-    node.now = node.cluster.strikes[0].latest_end
+    node.now = node.servers.strikes[0].latest_end
     shown = await result(api)
     assert (shown["passed"], shown["back_seconds"], shown["missed"]) == (False, None, [])
     assert [(one["job"], one["detail"]) for one in shown["lost"]] == [("long", "on node1: its runner is gone")]
@@ -178,5 +198,5 @@ async def test_a_server_that_stays_away_fails_the_drill(node: ApiNode, api: Test
 
 async def test_a_drill_without_a_fault_has_no_result(node: ApiNode, api: TestClient) -> None:
     await begin(api)
-    node.now, node.cluster.conditions[NODE] = BACK, DrillServerStatus(7, spared="it no longer leads")
+    node.now, node.servers.conditions[NODE] = BACK, DrillServerStatus(7, spared="it no longer leads")
     assert "unharmed: it no longer leads" in await problem(await api.get("/v1/drill"), 409)

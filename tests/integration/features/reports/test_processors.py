@@ -17,13 +17,14 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.features.reports import sender
 from dkronpy.features.reports.output import OutputWaiter
-from dkronpy.features.reports.processors import fluent, syslog
+from dkronpy.features.reports.processors import fluent
 from dkronpy.features.reports.processors.result import LongOutputBuffer
 from dkronpy.features.reports.processors.running import ProcessorRunner
 from dkronpy.features.reports.sender import ReportSender
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import HistoryError, StoredOutput
 from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.util.net import syslog
 from tests.integration.features.reports.test_reporter import JOB, Bench, ended, running
 from tests.support.outside.fluentd import fluentd
 from tests.support.outside.mail_server import mail_server

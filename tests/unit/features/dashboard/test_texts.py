@@ -11,9 +11,6 @@ from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR
 from dkronpy.core.values.document import writable_fields
 from dkronpy.features import dashboard
-from dkronpy.features.migration.api.cutovers import MigrationSide
-from dkronpy.features.migration.compare.assessment import ComparisonStatus
-from dkronpy.features.migration.model.migration import OldScheduler
 
 STATIC = Path(dashboard.__file__).with_name("static")
 
@@ -40,9 +37,6 @@ def keys(file: str, name: str) -> set[str]:
         ("parts/state.js", "TRIGGERS", set(Trigger)),
         ("views/job/explain.js", "VERDICTS", set(FireVerdict)),
         ("views/job/summary.js", "OVERLAPS", set(Concurrency)),
-        ("views/compare/parts.js", "STANDINGS", set(ComparisonStatus)),
-        ("views/compare/parts.js", "SCHEDULERS", set(OldScheduler)),
-        ("views/compare/parts.js", "SIDES", set(MigrationSide)),
     ],
 )
 def test_every_value_has_a_text(file: str, name: str, values: set[str]) -> None:

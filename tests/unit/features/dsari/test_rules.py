@@ -15,7 +15,6 @@ from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule import upcoming_fires
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.dsari.jobs import JobDirectoryContent, load_job_directory
-from dkronpy.features.migration.sources.dsari.importer import read_dsari
 
 NEW_YORK = "America/New_York"
 WINTER, SUMMER = datetime(2027, 1, 5, tzinfo=UTC), datetime(2027, 5, 5, tzinfo=UTC)
@@ -52,19 +51,17 @@ def test_rules_start_at_the_hashed_second_in_utc(tmp_path: Path, rule: str, time
     assert content.warnings == ()
 
 
-@pytest.mark.parametrize(
-    ("rule", "timezone", "words"),
-    [
-        ("WEEKLY", "UTC", "from the start of dsari-daemon"),
-        ("HOURLY;INTERVAL=5", "UTC", "from the start of dsari-daemon"),
-        ("DAILY;BYMINUTE=15", "Australia/Adelaide", "differ during summer time"),
-    ],
-)
+DIFFERENCES = [
+    ("WEEKLY", "UTC", "from the start of dsari-daemon"),
+    ("HOURLY;INTERVAL=5", "UTC", "from the start of dsari-daemon"),
+    ("DAILY;BYMINUTE=15", "Australia/Adelaide", "differ during summer time"),
+]
+
+
+@pytest.mark.parametrize(("rule", "timezone", "words"), DIFFERENCES)
 def test_what_differs_is_said(tmp_path: Path, rule: str, timezone: str, words: str) -> None:
     (warning,) = loaded(tmp_path, rule, timezone).warnings
     assert words in str(warning)
-    (job,) = read_dsari(tmp_path, {}).jobs
-    assert any(words in change.text for change in job.changes)
 
 
 def test_a_stored_job_keeps_its_times_until_its_schedule_changes(tmp_path: Path) -> None:

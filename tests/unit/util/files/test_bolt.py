@@ -7,10 +7,11 @@ import struct
 import pytest
 
 from dkronpy.util.files.bolt import BoltError, read_bolt_entries
-from tests.support.migration.dkron_data import BOLTDB, V1
+from tests.support.programs import ROOT
 from tests.support.storage.bolt_file import PAGE, BoltFile
 
-REAL = BOLTDB.read_bytes()
+REAL = (ROOT / "tests/data/dkron-v1.2.5.boltdb").read_bytes()
+V1 = json.loads((ROOT / "tests/data/dkron-v1.2.5.expected.json").read_text())
 
 
 def test_reads_a_real_file() -> None:
