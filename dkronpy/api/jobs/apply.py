@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import ChainMap
-from collections.abc import Callable, Container, Generator, Iterable, Mapping, Sequence, Set
+from collections.abc import Container, Generator, Iterable, Mapping, Sequence, Set
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import chain
@@ -22,11 +22,11 @@ from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import decode_bulk, read_body
 from dkronpy.api.base.responses import FieldErrorSchema, HttpError, encode, to_problem
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs import apply_plan, validation
 from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
 from dkronpy.api.jobs.calendars import parse_calendar
+from dkronpy.api.jobs.file_checks import check_job
 from dkronpy.api.jobs.placement import Placements, PlacementSchema, refusal_warnings, with_default_nodes
 from dkronpy.api.jobs.rename import check_rename, rename_job
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
@@ -36,7 +36,6 @@ from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import CalendarRecord, CalendarRevision
 from dkronpy.core.model.job import TIMING_FIELDS, Job, count_dependents
-from dkronpy.core.model.unknown_fields import find_unknown_fields, has_option
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.document import diff_documents
@@ -49,7 +48,6 @@ from dkronpy.util.time_slices import cooperatively
 _SHOWN_FIRES: Final = 3
 """How many fires of the old and the new schedule a dry run returns."""
 _JOB_DEFAULTS: Final = Job(name="", every_node=False).to_document()
-_KNOWN_FIELDS: Final = frozenset((*JOB_FIELDS, "renamed_from"))
 _timing_fields: Final = attrgetter(*TIMING_FIELDS)
 
 
@@ -342,7 +340,7 @@ async def validate_jobs(
         stored = renames.stored(name)
         try:
             job, warnings = check_job(data, None if stored is None else stored.value, check)
-            plan = checked[name] = JobPlan(job, stored, warnings)
+            plan = checked[name] = JobPlan(job, stored, [FieldErrorSchema(*each) for each in warnings])
             renames.add_to(plan)
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
@@ -379,23 +377,6 @@ async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) 
         if name not in records or records[name].calendar != calendar:
             records[name] = CalendarRecord((CalendarRevision(0, calendar=calendar),))
     return Exclusions(records)
-
-
-def check_job(data: object, old: Job | None, check: Callable[..., Job]) -> tuple[Job, list[FieldErrorSchema]]:
-    """Return the job that a decoded object describes, and warnings. Raises SpecError, also for unknown fields. An
-    unknown option that the `old` job has, too, is only a warning, because earlier releases ignored it."""
-    unknown = find_unknown_fields(Job, data, _KNOWN_FIELDS)
-    tolerated = [(field, message) for field, message in unknown if old is not None and has_option(old, field)]
-    errors = [found for found in unknown if found not in tolerated]
-    fields = {field for field, _ in errors}
-    try:
-        job = check(data, old=old)
-    except SpecError as error:
-        raise SpecError(errors + [(field, what) for field, what in error.errors if field not in fields]) from None
-    if errors:
-        raise SpecError(errors)
-    tolerated = [(field, message) for field, message in tolerated if field not in job.intended]
-    return job, [FieldErrorSchema(field, message) for field, message in (*tolerated, *validation.find_warnings(job))]
 
 
 def _choose_action(plan: JobPlan, applied_set: str | None) -> None:

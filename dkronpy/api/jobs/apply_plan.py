@@ -9,15 +9,14 @@ from msgspec.structs import replace
 
 from dkronpy.api.base.responses import FieldErrorSchema
 from dkronpy.api.base.visibility import Visibility
+from dkronpy.api.jobs.file_checks import find_former_names, strict_message
 from dkronpy.api.jobs.validation import MAX_ERRORS, name_in
 from dkronpy.core.model.apply_request import ApplyRequest
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.fields import (
     SpecError,
-    check_name,
 )
-from dkronpy.core.values.scalars import scalar_text
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.renames import was_renamed
@@ -55,11 +54,6 @@ class JobPlan:
 # ---- Warnings.
 
 
-def strict_message(field: str, message: str) -> str:
-    """Return a warning with the way to turn it off, unless it names its own."""
-    return message if "intended: [" in message else f"{message}. To keep it as it is, write intended: [{field}]"
-
-
 def require_no_warnings(plans: Mapping[str, JobPlan], removals: Mapping[str, JobPlan]) -> None:
     """Raise SpecError with all warnings and refusals. `plans` are in the order of the request."""
     errors = [("prune", f"{name}: {plan.problem}") for name, plan in removals.items() if plan.problem]
@@ -90,29 +84,6 @@ def _parents_field(job: Job) -> str:
 
 
 # ---- Renames.
-
-
-def find_former_names(documents: Sequence[object]) -> dict[str, str]:
-    """Return `renamed_from` by the job's name, for the documents that have it. Raises SpecError."""
-    new_names: dict[str, str] = {}
-    errors: list[tuple[str, str]] = []
-    for index, data in enumerate(documents):
-        given: object = data.get("renamed_from") if isinstance(data, dict) else None
-        if given is None:
-            continue
-        field = f"jobs.{index}.renamed_from"
-        name = name_in(data) or ""
-        try:
-            former = check_name(scalar_text(given) or "")
-        except ValueError:
-            former = name
-        if former == name:
-            errors.append((field, "must be the name that the job had before"))
-        elif new_names.setdefault(former, name) != name:
-            errors.append((field, f"{new_names[former]} is renamed from {former}, too: keep it in one of them"))
-    if errors:
-        raise SpecError(errors[:MAX_ERRORS])
-    return {name: former for former, name in new_names.items()}
 
 
 class RequestedRenames:

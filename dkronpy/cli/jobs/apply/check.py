@@ -1,28 +1,23 @@
 """Implements `dkron apply --check`, which calls the server's validation in this process."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
-from dkronpy.api.auth.roles import parse_role
-from dkronpy.api.base.responses import HttpError
-from dkronpy.api.cluster.routes import parse_settings
-from dkronpy.api.jobs.apply import check_job
-from dkronpy.api.jobs.apply_plan import find_former_names, strict_message
+from dkronpy.api.jobs.file_checks import check_job, find_former_names, strict_message
 from dkronpy.api.jobs.validation import order_in_batches, validate_job
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.jobs.apply.files import locate_problem, locate_warnings, read_files, split_documents
 from dkronpy.cli.jobs.apply.kinds import PlannedChange
 from dkronpy.core.model.job import Job
+from dkronpy.core.options.executors import find_executor
 from dkronpy.core.options.hidden_options import find_marker_fields
 from dkronpy.core.options.options import FieldProblem, Problems
 from dkronpy.core.options.processors import NOTIFIERS
 from dkronpy.core.values.fields import SpecError
 from dkronpy.executors import found
-from dkronpy.features.alerts.api.channels import check_transport
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.channel_secrets import find_omitted_secrets, with_secrets
-from dkronpy.features.alerts.store.channels import parse_channel
 from dkronpy.plugins import packaged
 from dkronpy.util.plain_text import pluralize
 
@@ -33,9 +28,11 @@ _HIDDEN_WARNING: Final = "stands for a value that only the server has: use dkron
 
 
 def check_files(context: CommandContext, names: Sequence[str], *, strict: bool) -> ExitCode:
-    load_plugins()
+    documents = read_files(context, names, strict=strict)
+    if any(isinstance(value, dict) and needs_plugins(value) for _, value in documents):
+        load_plugins()
     problems: list[str] = []
-    jobs, plans = split_documents(context, read_files(context, names, strict=strict), problems, offline=True)
+    jobs, plans = split_documents(context, documents, problems, offline=True)
     problems += [f"{plan.location}: {plan.kind}/{plan.name}: {text}" for plan in plans if (text := _find_error(plan))]
     warnings = locate_warnings(plans)
     job_errors, job_warnings = _check_jobs([job.value for job in jobs], strict=strict)
@@ -51,6 +48,11 @@ def check_files(context: CommandContext, names: Sequence[str], *, strict: bool) 
     return ExitCode.OK
 
 
+def needs_plugins(document: Mapping[str, Any]) -> bool:
+    """Return whether a document may name a plug-in. Loading them takes longer than checking most files."""
+    return bool(document.get("kind") or document.get("processors") or not find_executor(str(document.get("executor"))))
+
+
 def load_plugins() -> None:
     packaged.learn()
     found.installed()
@@ -61,7 +63,7 @@ def check_new_job(data: dict[str, Any], now: int = 0) -> tuple[Job, Problems]:
     time has come, and its file must not begin to fail then."""
     hidden = find_marker_fields(data)
     job, warnings = check_job(data, None, partial(validate_job, now=now, unchecked=hidden))
-    pairs = [(each.field, each.message) for each in warnings if each.field not in hidden]
+    pairs = [(field, message) for field, message in warnings if field not in hidden]
     return job, pairs + [(field, _HIDDEN_WARNING) for field in hidden if field not in job.intended]
 
 
@@ -91,12 +93,21 @@ def _check_jobs(documents: Sequence[dict[str, Any]], *, strict: bool) -> tuple[P
 
 def _find_error(plan: PlannedChange) -> str:
     """Run the checks that planning a change leaves to the server."""
+    if plan.kind not in ("channel", "role", "settings"):
+        return ""
+    # These load most of the server.
+    from dkronpy.api.auth.roles import parse_role
+    from dkronpy.api.base.responses import HttpError
+    from dkronpy.api.cluster.routes import parse_settings
+    from dkronpy.features.alerts.api.channels import check_transport
+    from dkronpy.features.alerts.store.channels import parse_channel
+
     try:
         if plan.kind == "channel":
             check_transport(parse_channel(plan.name, _with_dummy_secrets(plan.document)))
         elif plan.kind == "role":
             parse_role(plan.name, plan.document)
-        elif plan.kind == "settings":
+        else:
             parse_settings(plan.document)
     except (SpecError, HttpError) as error:
         return str(error)

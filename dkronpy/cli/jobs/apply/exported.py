@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, cast
 
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.jobs.apply.check import check_new_job, load_plugins
+from dkronpy.cli.jobs.apply.check import check_new_job, load_plugins, needs_plugins
 from dkronpy.cli.jobs.apply.files import get_editable_fields
 from dkronpy.cli.jobs.apply.kinds import HANDLERS_BY_KIND, SETTINGS_NAME, Json, get_defaults
 from dkronpy.client import Client, Refused
@@ -27,9 +27,10 @@ from dkronpy.core.values.passwords import contains_password, is_password
 
 def collect_documents(context: CommandContext, arguments: Namespace) -> tuple[dict[str, Json], bool]:
     """Return the documents by the stems of their files' names, and whether none was left out for a password."""
-    load_plugins()
     client = context.client
     chosen = [*map(client.job, arguments.names)] or [job for job in client.jobs() if not job.get("pruned")]
+    if arguments.with_related or any(map(needs_plugins, chosen)):
+        load_plugins()
     jobs = {("job", job["name"]): job for job in chosen}
     queue: list[tuple[str, str]] = [*jobs]
     queue += [("calendar", each["name"]) for each in client.calendars() if each["all_jobs"]]

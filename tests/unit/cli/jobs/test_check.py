@@ -3,6 +3,8 @@
 import json
 import re
 import socket
+import subprocess
+import sys
 import textwrap
 from pathlib import Path
 from runpy import run_path
@@ -141,3 +143,11 @@ def test_the_name_of_the_set_is_checked(dkron: Dkron, tmp_path: Path) -> None:
     result = dkron("apply", str(tmp_path), "--check", "--set", "my/jobs")
     assert result.code == 2
     assert "--set: " in result.err
+
+
+def test_checking_shell_jobs_does_not_load_the_server(tmp_path: Path) -> None:
+    (tmp_path / "a.yml").write_text("{name: a, schedule: '@daily', executor: shell, executor_config: {command: date}}")
+    command = [sys.executable, "-X", "importtime", "-m", "dkronpy", "apply", "--check", str(tmp_path)]
+    ended = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
+    assert "No errors" in ended.stdout
+    assert "aiohttp" not in ended.stderr
