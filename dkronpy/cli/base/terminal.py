@@ -163,7 +163,7 @@ def _parse_timedelta(text: str) -> timedelta:
 
 def format_time(text: str | None) -> str:
     """Format an RFC 3339 time to the second in this machine's time zone; `-` for none."""
-    return f"{datetime.fromisoformat(text).astimezone():%Y-%m-%d %H:%M:%S}" if text else "-"
+    return datetime.fromisoformat(text).astimezone().isoformat(" ")[:19] if text else "-"
 
 
 def format_relative(text: str | None, now: datetime, missing: str = "-") -> str:

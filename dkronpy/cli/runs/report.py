@@ -5,6 +5,7 @@ import os
 import re
 from argparse import Namespace
 from collections import defaultdict
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -12,6 +13,7 @@ from dkronpy.cli.base.context import CommandContext, UsageError
 from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_time
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.client import Job, NotFound, Refused
+from dkronpy.core.values.times import format_rfc3339
 
 if TYPE_CHECKING:
     from dkronpy.cli.runs.report_html import ReportSite
@@ -60,6 +62,7 @@ def write_report(context: CommandContext, arguments: Namespace) -> None:
     runs: dict[str, list[Execution]] = defaultdict(list)
     written = 0
     try:
+        arguments.directory.mkdir(parents=True, exist_ok=True)
         removed = [name for name in hidden if _remove_pages(arguments.directory / name)]
         if removed:  # index.html and index.html.gz may both list these jobs, but only one is rewritten
             _remove_pages(arguments.directory)
@@ -71,8 +74,9 @@ def write_report(context: CommandContext, arguments: Namespace) -> None:
         with ProgressLine("writing the pages of job") as progress:
             for job in progress.track(jobs, len(jobs)):
                 job_runs = runs[job["name"]]
+                (arguments.directory / job["name"]).mkdir(exist_ok=True)
                 _write_page(arguments.directory / job["name"] / index.name, render_job_page(site, job, job_runs))
-                written += sum(_write_run_page(client, site, run, arguments) for run in job_runs)
+                written += _write_run_pages(client, site, job_runs, arguments)
     except OSError as error:
         raise UsageError(f"cannot write {error.filename}: {error.strerror}") from error
     removal_note = f"\nRemoved the pages of jobs that are hidden now: {', '.join(removed)}." if removed else ""
@@ -98,25 +102,48 @@ def _fetch_runs(client: Client, job: str, query: dict[str, str], limit: int) -> 
         return []
 
 
-def _write_run_page(client: Client, site: ReportSite, run: Execution, arguments: Namespace) -> bool:
-    """Write the page of a run that has ended, unless it exists. Returns whether it was written."""
-    from dkronpy.cli.runs import report_html
+def _write_run_pages(client: Client, site: ReportSite, runs: Sequence[Execution], arguments: Namespace) -> int:
+    """Write the missing pages of a job's runs that have ended. Returns their number."""
     from dkronpy.cli.runs.logs import ENDED_STATES
+    from dkronpy.cli.runs.report_html import file_name, render_run_page
 
-    path: Path = arguments.directory / run["job_name"] / f"{report_html.file_name(run['id'])}{site.suffix}"
-    if run["state"] not in ENDED_STATES or (path.exists() and not arguments.regenerate):
-        return False
-    try:
-        output, omission_note = _fetch_output_excerpt(client, run, arguments.output_start, arguments.output)
-    except NotFound:
-        return False
-    except Refused as error:
-        if error.status != 403:
-            raise
-        output = b""
-        omission_note = "The output is omitted: the roles of this report's author don't show it."
-    _write_page(path, report_html.render_run_page(site, run, output.decode("utf-8", "replace"), omission_note))
-    return True
+    if not runs:
+        return 0
+    folder: Path = arguments.directory / runs[0]["job_name"]
+    existing = set[str]() if arguments.regenerate else {path.name for path in folder.iterdir()}
+    ended = {f"{file_name(run['id'])}{site.suffix}": run for run in runs if run["state"] in ENDED_STATES}
+    missing = {name: run for name, run in ended.items() if name not in existing}
+    whole = _fetch_whole_outputs(client, [*missing.values()], arguments.output)
+    written = 0
+    for name, run in missing.items():
+        output, omission_note = whole.get(run["id"], ""), ""
+        try:
+            if not output:
+                data, omission_note = _fetch_output_excerpt(client, run, arguments.output_start, arguments.output)
+                output = data.decode("utf-8", "replace")
+        except NotFound:
+            continue
+        except Refused as error:
+            if error.status != 403:
+                raise
+            omission_note = "The output is omitted: the roles of this report's author don't show it."
+        _write_page(folder / name, render_run_page(site, run, output, omission_note))
+        written += 1
+    return written
+
+
+def _fetch_whole_outputs(client: Client, runs: Sequence[Execution], max_bytes: int) -> dict[str, str]:
+    """Return the outputs of a job's runs that a list shows whole, by id. That saves a request for each of them."""
+    short = [run for run in runs if 0 < run["output_size"] <= max_bytes]
+    if not short:
+        return {}
+    query = {
+        "output_size_limit": str(max(run["output_size"] for run in short)),
+        "since": format_rfc3339(min(run["group"] for run in short)),
+        "until": format_rfc3339(max(run["group"] for run in short)),
+    }
+    listed = _fetch_runs(client, short[0]["job_name"], query, 0)
+    return {run["id"]: run["output"] for run in listed if not run["output_truncated"]}
 
 
 def _fetch_output_excerpt(client: Client, run: Execution, head_bytes: int, tail_bytes: int) -> tuple[bytes, str]:
@@ -147,7 +174,6 @@ def _fetch_output_excerpt(client: Client, run: Execution, head_bytes: int, tail_
 
 def _write_page(path: Path, page: str) -> None:
     """Write a page atomically, so that readers never see half of it."""
-    path.parent.mkdir(parents=True, exist_ok=True)
     data: bytes = page.encode("utf-8", "replace")
     temporary = path.with_name(f".{path.name}.{os.getpid()}")
     temporary.write_bytes(gzip.compress(data, mtime=0) if path.suffix == ".gz" else data)

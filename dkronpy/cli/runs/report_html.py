@@ -207,9 +207,12 @@ def _describe_command(job: Job) -> str:
 
 def _hide_passwords(text: str) -> str:
     """Replace the lines that seem to hold a password, as when a shell traces its commands. A report has no sign-in."""
-    if not PASSWORD_HINT_PATTERN.search(text.lower()):
+    has_hint = PASSWORD_HINT_PATTERN.search
+    if not has_hint(text.lower()):
         return text
-    return "\n".join(_HIDDEN if contains_password(line) else line for line in text.split("\n"))
+    return "\n".join(
+        _HIDDEN if has_hint(line.lower()) and contains_password(line) else line for line in text.split("\n")
+    )
 
 
 def _describe_trigger(run: Execution) -> str:

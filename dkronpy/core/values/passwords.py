@@ -79,8 +79,12 @@ def contains_password(text: str) -> bool:
     text = without_placeholders(text, "$")
     if _KNOWN_TOKEN_PATTERN.search(text):
         return True
-    if any(login[login.lastindex or 0][0] not in "$`<{*" for login in _LOGIN_PATTERN.finditer(text)):
+    # The other patterns are slow, and most lines of output lack what they need.
+    logins = _LOGIN_PATTERN.finditer(text) if "@" in text or "curl " in text or "mysql" in text else ()
+    if any(login[login.lastindex or 0][0] not in "$`<{*" for login in logins):
         return True
+    if "=" not in text and '"' not in text and ": " not in text:
+        return False
     # Inside a text, a bare `pwd` is taken for a database password. As a variable's name, it is the working directory.
     return any(
         is_password(f"db {name}" if name.lower() == "pwd" else name or header, value or field or line)

@@ -140,7 +140,20 @@ def test_a_report_shows_the_start_and_the_end_of_long_output(
     assert mentions(page, says)
 
 
+def test_a_report_gets_whole_outputs_from_a_list(dkron: Dkron, server: FakeServer, tmp_path: Path) -> None:
+    whole = make_execution("a", FIRST + 1, output="all of it", output_size=9)
+    cut = make_execution("a", FIRST, output="end", output_size=8, output_truncated=True)
+    server.on("GET", "/v1/jobs", [make_job("a")])
+    server.on("GET", "/v1/stats", {"stats": []})
+    server.on("GET", "/v1/jobs/a/executions", [whole, cut])
+    server.on("GET", f"/v1/jobs/a/executions/{cut['id']}/output", Answer(b"end", headers={"X-Output-Start": "5"}))
+    assert "2 pages of runs" in dkron("report", str(tmp_path)).out
+    assert "<pre>all of it</pre>" in (tmp_path / "a" / f"{whole['id']}.html").read_text()
+    assert "first 5 of 8 bytes" in (tmp_path / "a" / f"{cut['id']}.html").read_text()
+
+
 def test_a_report_by_somebody_who_may_not_see_output(dkron: Dkron, site: FakeServer, tmp_path: Path) -> None:
+    site.on("GET", "/v1/jobs/backup/executions", [run | {"output": ""} for run in runs()])
     for run in runs():
         site.on("GET", f"/v1/jobs/backup/executions/{run['id']}/output", problem(403, "no"))
     assert "5 pages of runs" in dkron("report", str(tmp_path)).out
