@@ -72,6 +72,7 @@ class ServerStorage:
                 output_limit=limit,
                 peer_addresses=embedded.rpc_addresses,
                 keys=gossip.keys,
+                has_old_peers=embedded.has_old_peers,
             )
         self.history: History = self._replicated_history or make_history(
             initial, self.store, landmark=keys.epoch(), output_limit=limit
@@ -134,7 +135,7 @@ class ServerStorage:
         probe = peer_probe.handler(settings.node_name, self._context.gossip.keys, reply, self._other_keys.record_call)
         handlers = {peer_probe.PATH: probe}
         if self._replicated_history is not None:
-            handlers[replicated.PATH] = self._replicated_history.handler()
+            handlers |= self._replicated_history.handlers()
         return handlers
 
     def on_moved(self) -> None:

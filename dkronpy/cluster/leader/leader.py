@@ -26,6 +26,7 @@ from dkronpy.cluster.metrics import LeaderView
 from dkronpy.cluster.metrics.busy_time import thread_busy_time
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
 from dkronpy.core.model.records import Epoch
+from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
 from dkronpy.core.model.runs.execution import OutputChunk
 from dkronpy.core.planner.counters import DigestPosition
 from dkronpy.core.planner.missing_nodes import awaits_its_node
@@ -298,9 +299,14 @@ class Leader:
         if name in self._scheduler.imported_runs:
             self._wake.set()
 
+    def _needed_output(self, name: str, offset: int) -> int:
+        """Return how many last bytes of a job's output are needed after `offset`, or 0 for all. Processors get all."""
+        job = None if offset < MAX_HEAD_BYTES else self._scheduler.known_job(name)
+        return 0 if job is None or job.processors else self._resources.history.output_limit(name)
+
     def _acknowledge(self, stored: StoredBatch) -> None:
         """Let nodes delete the results and output that the history now holds, and let the runs leave the store."""
-        self.sessions.acknowledge(stored)
+        self.sessions.acknowledge(stored, self._needed_output)
         done = stored.executions
         for task in self._tasks:
             done = task.on_results_stored(done)

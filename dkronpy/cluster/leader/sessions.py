@@ -367,12 +367,12 @@ class NodeSessions:
             if (session := self._open.get(kill.key[3])) is not None:
                 session.send(messages.KillExecution(self._key_on_node(kill.key), kill.force))
 
-    def acknowledge(self, stored: StoredBatch) -> None:
-        """Tell the nodes which of their output and results the history holds."""
+    def acknowledge(self, stored: StoredBatch, limit: Callable[[str, int], int]) -> None:
+        """Tell the nodes what the history holds. `limit` returns `OutputStored.limit` for a job and an offset."""
         for key, offset in stored.output:
             if (session := self._open.get(key[3])) is not None:
                 self._results[session.node].on_output_stored(key, offset)
-                session.send(messages.OutputStored(self._key_on_node(key), offset))
+                session.send(messages.OutputStored(self._key_on_node(key), offset, limit(key[0], offset)))
         by_node: dict[str, list[ExecutionKey]] = {}
         for key in stored.reported:
             by_node.setdefault(key[3], []).append(self._key_on_node(key))

@@ -18,6 +18,10 @@ class ExecutionReport:
     """How much output the leader was sent."""
     stored: int = 0
     """How much output the history has."""
+    limit: int = 0
+    """How many last bytes of the output the leader needs, or 0 if that is unknown or it needs all."""
+    is_resting: bool = False
+    """Whether the output has just skipped ahead, and must not do that again yet."""
     started: TimeNs | None = None
     ended: ExecutionEnded | None = None
     result_stored: bool = False
@@ -28,6 +32,11 @@ class ExecutionReport:
     def can_send(self) -> bool:
         """Whether the next part of the output may be sent: the previous one is stored, and there is more."""
         return self.sent <= self.stored and self.sent < self.size
+
+    @property
+    def next_offset(self) -> int:
+        """Where the next part begins: behind what was sent, and behind what the history would only drop."""
+        return max(self.sent, self.size - self.limit) if self.limit else self.sent
 
     @property
     def is_fully_stored(self) -> bool:

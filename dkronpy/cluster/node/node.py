@@ -271,8 +271,8 @@ class Node:
                     if not self._kills:
                         asyncio.get_running_loop().call_soon(self._send_kills)
                     self._kills.append((self._executions[key].started or math.inf, key, force))
-            case messages.OutputStored(key, offset):
-                self._reporter.on_output_stored(key, offset)
+            case messages.OutputStored(key, offset, limit):
+                self._reporter.on_output_stored(key, offset, limit)
             case messages.ResultsStored(keys):
                 self._reporter.on_results_stored(keys)
             case messages.MigrationRequestPart():

@@ -13,10 +13,13 @@ from dkronpy.cluster.node.output_queue import OutputQueue
 from dkronpy.cluster.node.runner_client import RunnerClient
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, ToLeader
+from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
 from dkronpy.runner.spool import LARGE_SPOOL_BYTES
 
 OUTPUT_PART_BYTES = 256_000
 """An execution's next part is only sent once the previous one is stored, so a slow history slows the node down."""
+SKIP_INTERVAL_SECONDS = 1.0
+"""A running job that outruns its output limit sends its newest output this often, because the next replaces it."""
 MAX_PARTS_IN_FLIGHT = 64
 """One part of every execution at once could overwhelm the channel and the leader."""
 MAX_OUTPUT_BYTES_IN_FLIGHT = 4_000_000
@@ -132,10 +135,18 @@ class ExecutionReporter:
 
     def _send_part(self, key: ExecutionKey, execution: ExecutionReport) -> None:
         ended = execution.ended
+        offset = execution.next_offset
+        if offset > execution.sent and ended is None:
+            if execution.is_resting:
+                return
+            execution.is_resting = True
+            asyncio.get_running_loop().call_later(SKIP_INTERVAL_SECONDS, self._end_rest, key, execution)
         if ended is not None and ended.tail and not ended.tail_start:  # A short output may have no file.
             start, data = execution.sent, ended.tail[execution.sent :]
         else:
-            start, data = self.runner().read(key, execution.sent, OUTPUT_PART_BYTES)
+            # The head of a long output goes first, because the leader's answer says how much of the rest it needs.
+            is_head = offset < MAX_HEAD_BYTES and execution.size > offset + OUTPUT_PART_BYTES
+            start, data = self.runner().read(key, offset, MAX_HEAD_BYTES if is_head else OUTPUT_PART_BYTES)
         if data:
             execution.sent = start + len(data)
             self._parts_in_flight[key] = len(data)
@@ -145,12 +156,19 @@ class ExecutionReporter:
             execution.sent = execution.stored = execution.size
             self._acknowledge(key, execution)
 
-    def on_output_stored(self, key: ExecutionKey, offset: int) -> None:
+    def _end_rest(self, key: ExecutionKey, execution: ExecutionReport) -> None:
+        execution.is_resting = False
+        if execution.can_send:
+            self._output_queue.add(key, execution.ended)
+            self._send_output()
+
+    def on_output_stored(self, key: ExecutionKey, offset: int, limit: int = 0) -> None:
         execution = self.executions.get(key)
         # Leaders before 0.4.0 answer a repeated result with the offset 0, although a part may still be in flight.
         if execution is None or offset >= execution.sent:
             self._parts_in_flight.pop(key, None)
         if execution is not None:
+            execution.limit = limit
             execution.stored = max(execution.stored, offset)
             execution.sent = max(execution.sent, execution.stored)
             if execution.size >= LARGE_SPOOL_BYTES:

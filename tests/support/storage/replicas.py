@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from aiohttp import web
 
-from dkronpy.cluster.replication.history.history import PATH, ReplicatedHistory
+from dkronpy.cluster.replication.history.history import ReplicatedHistory
 from dkronpy.cluster.rpc.dialer import Dialer, open_session
 from dkronpy.storage.history.contract import keep_whole_output
 from tests.support.faults.store_faults import WITHIN
@@ -90,11 +90,12 @@ class Replica:
                 name: one.address for name, one in self._servers.members.items() if one is not self
             },
             keys=lambda: [self.key],
+            has_old_peers=lambda: self._servers.has_old_members,
         )
         await self.history.open()
         self._stack.push_async_callback(self.history.close)
         app = web.Application()
-        app.router.add_get(PATH, self.history.handler())
+        app.add_routes(web.get(path, handler) for path, handler in self.history.handlers().items())
         runner = web.AppRunner(app, shutdown_timeout=0.01)
         await runner.setup()
         self._stack.push_async_callback(runner.cleanup)
@@ -112,6 +113,9 @@ class Replica:
         self.address = ""
         await self._stack.aclose()
 
+    def blobs(self) -> list[Path]:
+        return list(self.path.parent.glob("history.db.blobs/*"))
+
     def contents(self) -> dict[str, list[Any]]:
         """Return the rows of the file's tables."""
         with closing(sqlite3.connect(self.path)) as connection:
@@ -127,6 +131,7 @@ class Replicas:
         self.folder = folder
         self.data = MemoryData()
         self.members: dict[str, Replica] = {}
+        self.has_old_members = False
 
     def add(self) -> Replica:
         """Return a new member, which has not been started."""

@@ -1,4 +1,6 @@
-"""Encodes the entries of the history's replication log: batches of changes, split into parts that fit into a commit."""
+"""Encodes the entries of the history's replication log: batches of changes, split into parts.
+
+An entry is either such a part, or a reference to a blob that holds the part (see `blobs.py`)."""
 
 import hashlib
 import os
@@ -15,6 +17,10 @@ from dkronpy.storage.store.contract import MAX_COMMIT_BYTES
 
 MAX_PART_BYTES: Final = MAX_COMMIT_BYTES - 10_000
 """The rest of a commit is for keys and names."""
+MAX_BLOB_PART_BYTES: Final = 3_000_000
+"""A blob has to fit into a frame of a channel."""
+_REFERENCE_PREFIX: Final = b"blob:"
+"""No encoded part begins like this, so a server that knows no blobs stops at such an entry instead of misreading it."""
 
 
 class BatchPart(msgspec.Struct, frozen=True, array_like=True):
@@ -27,6 +33,9 @@ class BatchPart(msgspec.Struct, frozen=True, array_like=True):
     count: int
     data: bytes
 
+
+ResolvedEntry = tuple[int, bytes, bytes]
+"""An entry's number, the entry, and its content: the encoded part that it holds or refers to."""
 
 encode: Final = msgspec.msgpack.Encoder().encode
 _decode_part: Final = msgspec.msgpack.Decoder(BatchPart).decode
@@ -45,13 +54,22 @@ def encode_change(change: HistoryChange) -> bytes:
     return data
 
 
-def split_batch(server: str, changes: Sequence[bytes]) -> Iterator[BatchPart]:
+def split_batch(server: str, changes: Sequence[bytes], part_bytes: int) -> Iterator[BatchPart]:
     """Yield the parts of a new batch of encoded changes."""
     data = encode([msgspec.Raw(change) for change in changes])
     batch = os.urandom(8)
-    starts = range(0, len(data), MAX_PART_BYTES)
+    starts = range(0, len(data), part_bytes)
     for index, start in enumerate(starts):
-        yield BatchPart(server, batch, index, len(starts), data[start : start + MAX_PART_BYTES])
+        yield BatchPart(server, batch, index, len(starts), data[start : start + part_bytes])
+
+
+def encode_reference(blob: str) -> bytes:
+    return _REFERENCE_PREFIX + blob.encode()
+
+
+def referenced_blob(entry: bytes) -> str:
+    """Return the name of the blob that holds an entry's content, or "" if the entry holds it itself."""
+    return entry.removeprefix(_REFERENCE_PREFIX).decode() if entry.startswith(_REFERENCE_PREFIX) else ""
 
 
 def digest(entry: bytes) -> bytes:

@@ -8,7 +8,10 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from dkronpy.cluster.replication.history.blobs import BlobError
+from dkronpy.cluster.replication.history.entries import ResolvedEntry
 from dkronpy.cluster.replication.history.log import RETRY_DELAY_SECONDS, START_POSITION, HistoryLog, LogPosition
+from dkronpy.cluster.replication.history.log_blobs import LogBlobs
 from dkronpy.cluster.replication.history.replica_file import AppliedPart, ReplicaFile
 from dkronpy.cluster.replication.history.resync import ReplicaResync
 from dkronpy.cluster.replication.history.transfer import FetchFile
@@ -25,6 +28,8 @@ IDLE_ROUNDS_PER_DAMAGE_CHECK = 5
 """A file to which nothing is written is checked less often, because each check needs another thread."""
 MAX_LAG_SECONDS = 30.0
 """How long a file may stay behind its peers' files and still count as up to date."""
+MAX_BLOB_WAIT_SECONDS = 30.0
+"""An entry whose blob no server provides for this long counts as lost."""
 FIRST_RETRY_SECONDS = 0.1
 MAX_RETRY_SECONDS = 10.0
 FIRST_REPAIR_RETRY_SECONDS = 5.0
@@ -37,6 +42,7 @@ class LogFollower:
     """Applies the log to the file, and keeps the event `_up_to_date` set while the file is complete and current."""
 
     log: HistoryLog
+    blobs: LogBlobs
     _file: ReplicaFile
     _name: str
     _peer_addresses: Callable[[], Mapping[str, str]]
@@ -46,6 +52,7 @@ class LogFollower:
         self._position: LogPosition | None = None
         """The file's position in the log. It is None if unknown, or if the log does not continue from there."""
         self._behind_since: float | None = None
+        self._lacks_blob_since: float | None = None
         self._copying = False
         self._backing_off = False
         self._follows = False
@@ -128,8 +135,7 @@ class LogFollower:
             self._position = None
             return
         if self._position < head:
-            entries = await self.log.read(self._position.number)
-            if not entries or entries[-1][0] != self._position.number + len(entries):
+            if not (entries := await self._read_entries(self._position.number)):
                 # The next entries are no longer in the log, so only a peer's file can fill the gap.
                 await self.log.load()
                 self._resync.missing_entry = self._position.number + 1
@@ -143,6 +149,20 @@ class LogFollower:
             self._up_to_date.set()
         self._follows = True
         self._set_error(None)
+
+    async def _read_entries(self, after: int) -> list[ResolvedEntry]:
+        """Return the entries that follow this number, or none if the next ones are lost."""
+        entries = await self.log.read(after)
+        since, self._lacks_blob_since = self._lacks_blob_since or time.monotonic(), None
+        if not entries or entries[-1][0] != after + len(entries):
+            return []
+        try:
+            return await self.blobs.resolve(entries)
+        except BlobError as error:
+            if time.monotonic() - since >= MAX_BLOB_WAIT_SECONDS:
+                return []
+            self._lacks_blob_since = since
+            raise HistoryError(str(error)) from error
 
     @property
     def _is_repair_due(self) -> bool:
@@ -203,6 +223,7 @@ class LogFollower:
         try:
             await self._update_checkpoint()
             await self.log.trim({self._name, *self._peer_addresses()})
+            await self.blobs.trim()
         except StoreError as error:  # writers report a log that is too long
             log.debug("can't trim the history's log, trying again: %s", error)
 

@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from dkronpy.cluster.replication.history import transfer
+from dkronpy.cluster.replication.history import blobs, transfer
 from dkronpy.cluster.replication.history.entries import drop_truncated_chunks
 from dkronpy.cluster.replication.history.follower import LogFollower
 from dkronpy.cluster.replication.history.log import HistoryLog, delete_logs
+from dkronpy.cluster.replication.history.log_blobs import LogBlobs
 from dkronpy.cluster.replication.history.replica_file import AppliedPart, ReplicaFile, ReplicaState
-from dkronpy.cluster.replication.history.transfer import PATH
 from dkronpy.cluster.replication.history.writer import WRITE_TIMEOUT_SECONDS, HistoryLogWriter
 from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import KeyProvider
@@ -26,8 +26,6 @@ from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.history.tables import IndexProgress, Work
 from dkronpy.storage.store.contract import Store, StoreError
 from dkronpy.util.tasks import start_critical_task
-
-__all__ = ["PATH", "ReplicatedHistory"]
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +44,8 @@ class ReplicatedHistory(SqliteHistory):
 
     A single server writes directly to its file. Several servers append their changes to a log in the store, and each
     applies the log to its own file. An era is the lifetime of one etcd cluster, and has its own log. `peer_addresses`
-    returns the other members' RPC addresses by name, with "" for an unknown address."""
+    returns the other members' RPC addresses by name, with "" for an unknown address. Large output travels beside the
+    log, as blobs, unless `has_old_peers` says that a server would not understand that."""
 
     has_local_index = True
 
@@ -59,12 +58,15 @@ class ReplicatedHistory(SqliteHistory):
         output_limit: OutputLimit,
         peer_addresses: Callable[[], Mapping[str, str]],
         keys: KeyProvider,
+        has_old_peers: Callable[[], bool] = bool,
     ) -> None:
         super().__init__(path, output_limit=output_limit)
         self._log_store = store
         self._name = name
         self._peer_addresses = peer_addresses
         self._keys = keys
+        self._has_old_peers = has_old_peers
+        self._blobs = blobs.Blobs(Path(f"{path}.blobs"), name, keys)
         self._file = ReplicaFile(path, self._database, self._on_applied, self._on_replaced)
         self._listeners: list[Callable[[ExecutionKey], None]] = []
         self._alone = False
@@ -96,10 +98,12 @@ class ReplicatedHistory(SqliteHistory):
                 raise
             log.warning("%s; this server copies it again from another server", error.fault)
         await self._file.discard_copy()
+        await self._blobs.load()
 
     async def close(self) -> None:
         self._switch(None)
         async with self._file_lock:
+            await self._blobs.channels.close()
             await super().close()
 
     # ---- eras
@@ -143,6 +147,7 @@ class ReplicatedHistory(SqliteHistory):
                 raise HistoryError(f"can't take the history's log out of the store: {error}") from error
             if state is not None:
                 await self._file.detach_from_log()
+            await self._blobs.delete(list(self._blobs.stored_at))
             self._alone = True
             self.up_to_date.set()
 
@@ -152,9 +157,14 @@ class ReplicatedHistory(SqliteHistory):
         await history_log.load()
         if number < history_log.tail.number:
             log.warning("the history lacks the runs that the other servers recorded while this server was down")
+        own_blobs = LogBlobs(history_log, self._blobs, dict, self._has_old_peers)
         while entries := await history_log.read(number):
-            await self._file.apply(entries)
-            number = entries[-1][0]
+            try:
+                position, _ = await self._file.apply(await own_blobs.resolve(entries))
+                number = position.number
+            except blobs.BlobError:
+                log.warning("the history lacks some output, and results, that only the other servers had")
+                number = entries[0][0]
 
     def _switch(self, era: str | None, *, alone: bool = False) -> None:
         """Send later writes to the log of an era, to the file, or nowhere."""
@@ -166,7 +176,10 @@ class ReplicatedHistory(SqliteHistory):
         self._started_workers = None
         if era is not None:
             history_log = HistoryLog(self._log_store, era)
-            follower = LogFollower(history_log, self._file, self._name, self._peer_addresses, self.up_to_date)
+            log_blobs = LogBlobs(history_log, self._blobs, self._peer_addresses, self._has_old_peers)
+            follower = LogFollower(
+                history_log, log_blobs, self._file, self._name, self._peer_addresses, self.up_to_date
+            )
             self._workers = _LogWorkers(history_log, follower, HistoryLogWriter(follower, self._name))
 
     def _start(self) -> None:
@@ -177,6 +190,7 @@ class ReplicatedHistory(SqliteHistory):
     async def run(self, dialer: Dialer) -> None:
         """Work on the log of each era that this server is in, until cancelled. Then writes to a log fail."""
         fetch = partial(transfer.fetch, dialer, self._name, self._keys)
+        self._blobs.dialer = dialer
         try:
             while True:
                 await self._switched.wait()
@@ -197,9 +211,9 @@ class ReplicatedHistory(SqliteHistory):
             if self._workers is not None:
                 self._switch(None)
 
-    def handler(self) -> Handler:
-        """Return the handler of `PATH` on the RPC port, from which other servers copy the file."""
-        return transfer.handler(self._file, self._name, self._keys)
+    def handlers(self) -> dict[str, Handler]:
+        """Return the handlers of the RPC port by path, with which other servers copy the file and exchange blobs."""
+        return {transfer.PATH: transfer.handler(self._file, self._name, self._keys), blobs.PATH: self._blobs.handler()}
 
     # ---- reads and writes
 

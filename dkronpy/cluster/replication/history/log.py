@@ -17,6 +17,8 @@ from urllib.parse import quote
 
 import msgspec
 
+from dkronpy.cluster.replication.history.blobs import blob_size
+from dkronpy.cluster.replication.history.entries import referenced_blob
 from dkronpy.storage.store import contract
 from dkronpy.storage.store.contract import Delete, Guard, Put, Store, StoreEntry, StoreEvent, split_into_commits
 
@@ -38,14 +40,15 @@ _ENTRY_OVERHEAD_BYTES: Final = 1000
 
 
 class LogPosition(msgspec.Struct, frozen=True, order=True, array_like=True):
-    """The position after the entry `number`. `size` counts the bytes of all entries up to there."""
+    """The position after the entry `number`. `size` counts the bytes of all entries up to there, with their blobs."""
 
     number: int
     size: int
 
     def after(self, entry: bytes) -> LogPosition:
         """Return the position after the next entry."""
-        return LogPosition(self.number + 1, self.size + len(entry) + _ENTRY_OVERHEAD_BYTES)
+        size = blob_size(blob) if (blob := referenced_blob(entry)) else len(entry)
+        return LogPosition(self.number + 1, self.size + size + _ENTRY_OVERHEAD_BYTES)
 
 
 START_POSITION: Final = LogPosition(0, 0)

@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.cluster.replication.history.entries import BatchPart, decode_batch, decode_part, digest
+from dkronpy.cluster.replication.history.entries import BatchPart, ResolvedEntry, decode_batch, decode_part, digest
 from dkronpy.cluster.replication.history.log import START_POSITION, LogPosition
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.storage.history.changes import HistoryChange, RewriteFires, WriteRuns
@@ -121,8 +121,8 @@ class ReplicaFile:
     async def detach_from_log(self) -> None:
         await self._database.write(_drop_tables)
 
-    async def apply(self, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPosition, list[AppliedPart]]:
-        """Apply the numbered entries that the file lacks, in one transaction. Return its position and the new parts."""
+    async def apply(self, entries: Sequence[ResolvedEntry]) -> tuple[LogPosition, list[AppliedPart]]:
+        """Apply the entries that the file lacks, in one transaction. Return its position and the new parts."""
         position, parts = await self._database.write(partial(_apply, entries), is_portable=True)
         for part in parts:
             self._on_applied(part)
@@ -235,12 +235,12 @@ def _drop_tables(connection: Connection) -> None:
         connection.execute(f"DROP TABLE IF EXISTS {table}")
 
 
-def _apply(entries: Sequence[tuple[int, bytes]], connection: Connection) -> tuple[LogPosition, list[AppliedPart]]:
+def _apply(entries: Sequence[ResolvedEntry], connection: Connection) -> tuple[LogPosition, list[AppliedPart]]:
     position = LogPosition(*connection.execute("SELECT number, size FROM log_place").fetchone())
     applied: list[AppliedPart] = []
-    for number, entry in entries:
+    for number, entry, content in entries:
         if number > position.number:
-            applied.append(_apply_part(connection, decode_part(entry)))
+            applied.append(_apply_part(connection, decode_part(content)))
             position = LogPosition(number, position.after(entry).size)
     connection.execute("UPDATE log_place SET number = ?, size = ?", (position.number, position.size))
     if applied:

@@ -1,20 +1,28 @@
 """Appends a server's changes of the history to the replication log, in order and in batches."""
 
 import asyncio
+import logging
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import islice
 
+from dkronpy.cluster.replication.history import entries
+from dkronpy.cluster.replication.history.blobs import BlobError
 from dkronpy.cluster.replication.history.entries import MAX_PART_BYTES, BatchPart, encode, encode_change, split_batch
 from dkronpy.cluster.replication.history.follower import LogFollower
 from dkronpy.cluster.replication.history.replica_file import ChangeResult
-from dkronpy.storage.history.changes import HistoryChange
+from dkronpy.storage.history.changes import HistoryChange, WriteRuns
 from dkronpy.storage.history.contract import HistoryError, HistoryFullError
 from dkronpy.storage.store.contract import StoreError, StoreFullError
+from dkronpy.util.logs import FirstFailureLogger
+
+log = logging.getLogger(__name__)
 
 WRITE_TIMEOUT_SECONDS = 10.0
 """How long an entry may take to reach both the store and this server's file."""
+MAX_OUTPUT_BYTES_IN_STORE = 8 << 10
+"""A batch with more output goes into blobs, because etcd keeps its last several thousand commits in memory."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +30,7 @@ class _PendingWrite:
     """Encoded changes, and the future that their caller awaits."""
 
     changes: Sequence[bytes]
+    output_bytes: int
     future: asyncio.Future[Sequence[int | None]]
 
 
@@ -34,6 +43,7 @@ class HistoryLogWriter:
         """Writes stay here until they have a result."""
         self._wake = asyncio.Event()
         self._stopped = False
+        self._blob_failures = FirstFailureLogger(log)
 
     async def write(self, changes: Sequence[HistoryChange]) -> Sequence[int | None]:
         """Return the results of changes once they are in the store and in this server's file. Cancelling does not
@@ -41,7 +51,8 @@ class HistoryLogWriter:
         if self._stopped:
             raise HistoryError("the history no longer takes writes")
         future: asyncio.Future[Sequence[int | None]] = asyncio.get_running_loop().create_future()
-        self._pending.append(_PendingWrite([encode_change(change) for change in changes], future))
+        output_bytes = sum(len(chunk.data) for runs in changes if isinstance(runs, WriteRuns) for chunk in runs.chunks)
+        self._pending.append(_PendingWrite([encode_change(change) for change in changes], output_bytes, future))
         self._wake.set()
         return await future
 
@@ -57,7 +68,7 @@ class HistoryLogWriter:
             self._wake.clear()
             while batch := self._next_batch():
                 try:
-                    results = iter(await self._write_batch([change for pending in batch for change in pending.changes]))
+                    results = iter(await self._write_batch(batch))
                 except HistoryError as error:
                     self._fail(error)
                     continue
@@ -81,12 +92,29 @@ class HistoryLogWriter:
         while self._pending:
             _resolve(self._pending.popleft().future, [error])
 
-    async def _write_batch(self, changes: Sequence[bytes]) -> Sequence[ChangeResult]:
-        results: Sequence[ChangeResult] = ()
-        for part in split_batch(self._name, changes):
+    async def _write_batch(self, batch: Sequence[_PendingWrite]) -> Sequence[ChangeResult]:
+        changes = [change for pending in batch for change in pending.changes]
+        is_large = sum(pending.output_bytes for pending in batch) > MAX_OUTPUT_BYTES_IN_STORE
+        if is_large and not self._follower.blobs.has_old_peers():
             try:
+                return await self._write_parts(changes, as_blobs=True)
+            except BlobError as error:  # Results wait behind this output, and the store may still work.
+                self._blob_failures.failed("output goes through the store, which needs more memory: %s", error)
+        return await self._write_parts(changes, as_blobs=False)
+
+    async def _write_parts(self, changes: Sequence[bytes], *, as_blobs: bool) -> Sequence[ChangeResult]:
+        """Raises BlobError only before the last part is in the log, so the batch can then be written again."""
+        results: Sequence[ChangeResult] = ()
+        for part in split_batch(self._name, changes, entries.MAX_BLOB_PART_BYTES if as_blobs else MAX_PART_BYTES):
+            entry = encode(part)
+            try:
+                if as_blobs:
+                    async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
+                        await self._wait_for_room()
+                    entry = await self._follower.blobs.put(entry)
+                    self._blob_failures.succeeded()
                 async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
-                    results = await self._write_part(part)
+                    results = await self._write_part(part, entry)
             except TimeoutError:
                 raise HistoryError(self._explain_timeout()) from None
             except StoreError as error:
@@ -96,11 +124,13 @@ class HistoryLogWriter:
             raise HistoryError(f"two servers named {self._name} write to the history: stop one of them")
         return results
 
-    async def _write_part(self, part: BatchPart) -> Sequence[ChangeResult]:
-        entry = encode(part)
+    async def _wait_for_room(self) -> None:
+        await self._log.wait_until(lambda: self._follower.is_state_known and not self._log.is_full)
+        self._follower.raise_if_failing()  # repeated writes would only fill the log
+
+    async def _write_part(self, part: BatchPart, entry: bytes) -> Sequence[ChangeResult]:
         while True:
-            await self._log.wait_until(lambda: self._follower.is_state_known and not self._log.is_full)
-            self._follower.raise_if_failing()  # repeated writes would only fill the log
+            await self._wait_for_room()
             await self._follower.wait_for_entry(await self._log.append(entry))
             # If the store's response was lost, another server's entry may have taken the number. Then try again.
             own = self._follower.last_own_part

@@ -173,6 +173,8 @@ class OutputStored(msgspec.Struct, frozen=True, tag="stored", array_like=True):
 
     key: ExecutionKey
     offset: int
+    limit: int = 0
+    """If set, the leader only needs this many last bytes of the output, and the node may skip to them."""
 
 
 class LeaseRequest(msgspec.Struct, frozen=True, tag="ask", array_like=True):

@@ -47,10 +47,11 @@ async def test_a_short_absence_needs_no_copy(servers: Replicas) -> None:
     await one.history.write([ran("b", T0)], [])
     await comes_true(lambda: not servers.log())
     await three.stop()
-    three.key = b"with this key it can't copy"
+    inode = three.path.stat().st_ino
     await fill(one, runs=log.ENTRIES_PER_PAGE + 5)
     await three.join()
     assert await three.history.count(ExecutionQuery()) == log.ENTRIES_PER_PAGE + 6
+    assert three.path.stat().st_ino == inode
     await servers.same()
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from dkronpy.cluster.leader.maintenance import index_outputs
-from dkronpy.cluster.replication.history import follower, log, writer
+from dkronpy.cluster.replication.history import entries, follower, log, writer
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
@@ -105,7 +105,8 @@ async def test_a_record_can_be_larger_than_a_commit(servers: Replicas) -> None:
     assert await two.history.get(*run.key) == run
 
 
-async def test_a_large_write_that_fails_halfway_leaves_nothing(servers: Replicas) -> None:
+async def test_a_large_write_that_fails_halfway_leaves_nothing(servers: Replicas, monkeypatch) -> None:
+    monkeypatch.setattr(entries, "MAX_BLOB_PART_BYTES", MAX_COMMIT_BYTES)
     one, two = await servers.grown(2)
     faults = iter([None, Fault.FULL])
     one.store.fault = lambda _, operations: next(faults, None) if appends(operations) else None
