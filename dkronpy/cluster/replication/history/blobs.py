@@ -18,7 +18,7 @@ from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer, rpc_timeout
 from dkronpy.cluster.rpc.endpoint import ChannelPool, RpcEndpoint
-from dkronpy.runner.spool import sync_directory
+from dkronpy.util.files.durable import sync_directory
 
 log = logging.getLogger(__name__)
 
