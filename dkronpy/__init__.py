@@ -1,3 +1,5 @@
-"""A cluster-wide cron that never loses a run."""
+"""A cluster-wide cron that never loses a run.
+
+Throughout the code, a *fire* is a time at which a job is due."""
 
 __version__ = "0.5.0"

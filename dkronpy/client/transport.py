@@ -1,4 +1,4 @@
-"""Sends the HTTP requests of `Client`, turns error responses into exceptions, and paces the polling of a server."""
+"""Sends the HTTP requests of `Client`, turns error responses into exceptions, and times the polling of a server."""
 
 import json
 import re
@@ -26,7 +26,7 @@ _MAX_POLL_SECONDS: Final = 2.0
 
 
 class Waiting:
-    """Paces a polling loop that may last `timeout` seconds (None: for ever). Both methods return the seconds to sleep
+    """Times a polling loop that may last `timeout` seconds (None: for ever). Both methods return the seconds to sleep
     before the next request, and raise TimeoutError with the message `late` if the time is up."""
 
     def __init__(self, timeout: float | None = None, late: str = "") -> None:

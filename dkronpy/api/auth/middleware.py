@@ -13,9 +13,9 @@ from dkronpy.api.auth.local_users import is_from_own_user, other_user
 from dkronpy.api.auth.origin import OriginGuard
 from dkronpy.api.base import idempotency
 from dkronpy.api.base.access import ANONYMOUS_CALLER, CALLER, caller, check_access, required_permission, requires
+from dkronpy.api.base.backpressure import LoopBackpressure
 from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.context import ApiHooks
-from dkronpy.api.base.pacer import Pacer
 from dkronpy.api.base.requests import SAFE_METHODS, is_ping, is_signed_link, route_pattern
 from dkronpy.api.base.responses import EXPECTED_ERRORS, HttpError, to_problem
 from dkronpy.api.base.services import Services
@@ -42,7 +42,7 @@ class ApiMiddleware:
         self._callers = callers
         self._write_checks = [one.check_write for one in hooks]
         self._node = services.settings().node_name
-        self._pacer = Pacer()
+        self._backpressure = LoopBackpressure()
         self._use_settings(services.settings())
 
     def _use_settings(self, settings: Settings) -> None:
@@ -110,7 +110,7 @@ class ApiMiddleware:
                         await self._mirror.compiler.compile_pending([stored.value])
                     # A request with nothing to parse, such as a health check, never waits for the others.
                     has_input = request.body_exists or "?" in request.raw_path
-                    response = await (self._pacer.run(handler(request)) if has_input else handler(request))
+                    response = await (self._backpressure.run(handler(request)) if has_input else handler(request))
                 except Exception as error:  # noqa: BLE001 - `_to_problem` logs unexpected errors
                     response = self._to_problem(request, error).response()
             # A stream has sent its headers already.

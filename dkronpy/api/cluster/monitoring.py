@@ -94,8 +94,8 @@ class HealthSchema(msgspec.Struct, frozen=True):
             return self
         leader_name = UNSET if access is None else self.leader_name
         issues = [HIDDEN_ISSUE] if self.issues else UNSET
-        return HealthSchema(
-            self.status, self.leader, leader_name, self.store, self.stale_since, issues, UNSET, UNSET, UNSET
+        return msgspec.structs.replace(
+            self, leader_name=leader_name, issues=issues, warnings=UNSET, alarms=UNSET, jobs_in_outage=UNSET
         )
 
 

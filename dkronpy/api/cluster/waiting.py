@@ -36,7 +36,17 @@ def waiting_app(reason: Callable[[], str], services: Services) -> web.Applicatio
         if request.path == "/liveness":
             response = respond(request, LivenessSchema())
         elif request.path == "/health":
-            health = HealthSchema("unhealthy", False, None, "unavailable", UNSET, [reason()], UNSET, UNSET, UNSET)
+            health = HealthSchema(
+                status="unhealthy",
+                leader=False,
+                leader_name=None,
+                store="unavailable",
+                stale_since=UNSET,
+                issues=[reason()],
+                warnings=UNSET,
+                alarms=UNSET,
+                jobs_in_outage=UNSET,
+            )
             response = respond(request, health.as_seen_with(access), status=503)
         elif asks_for_store and ((store := describe_store(services)).tolerates or 0) < 0:
             response = respond(request, store)

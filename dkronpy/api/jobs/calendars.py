@@ -147,7 +147,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
         if errors:
             raise SpecError(errors)
         if not calendar.icalendar:
-            return calendar, CalendarReviewSchema(UNSET, UNSET)
+            return calendar, CalendarReviewSchema(events=UNSET, warnings=UNSET)
         events, messages = summarize_events(calendar, now)
         warnings = [FieldErrorSchema("icalendar", message) for message in messages]
         return calendar, CalendarReviewSchema(msgspec.convert(events, CalendarEventsSchema), warnings or UNSET)

@@ -101,8 +101,8 @@ class GraphRoutes(ContextResource, tag="jobs"):
         parents: list[GraphParentSchema] = []
         pending = waiting_parent_runs(self._mirror, job, now)
         for parent in () if dependency is None else dependency.parents:
-            met = describe_parent_runs(run for run in pending if run.job == parent.job)
-            parents.append(GraphParentSchema(parent.job, parent.on, parent.job in self._mirror.jobs, met))
+            runs = describe_parent_runs(run for run in pending if run.job == parent.job)
+            parents.append(GraphParentSchema(parent.job, parent.on, parent.job in self._mirror.jobs, runs))
         return GraphJobSchema(
             name=job.name,
             status=state.status,

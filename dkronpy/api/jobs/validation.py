@@ -354,7 +354,7 @@ def order_in_batches(
     dependents = Counter(parent for job in jobs.values() for parent in job.parents)
     if mirror:
         dependents.update({name: len(mirror.dependents.get(name, set()).difference(jobs)) for name in dependents})
-    crowded = {parent: count for parent, count in dependents.items() if count > MAX_DEPENDENTS}
+    over_limit = {parent: count for parent, count in dependents.items() if count > MAX_DEPENDENTS}
     try:
         layers = topological_layers({name: parents(name) for name in jobs})
         for name, job in jobs.items():
@@ -363,7 +363,7 @@ def order_in_batches(
                     renamed = renamed_job_hint(mirror, parent, functools.partial(sees, name))
                     text = renamed or f"there is no job {parent!r}, neither here nor on the server"
                     errors.append((field(name), text))
-                if count := crowded.pop(parent, 0):
+                if count := over_limit.pop(parent, 0):
                     errors.append((field(name), f"{parent!r} is the parent of {count} jobs: at most {MAX_DEPENDENTS}"))
             if job.parents and len(find_ancestors(name, parents, MAX_ANCESTORS + 1)) > MAX_ANCESTORS:
                 errors.append((field(name), f"a job has at most {MAX_ANCESTORS} ancestors"))

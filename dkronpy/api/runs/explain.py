@@ -1,5 +1,5 @@
-"""GET /v1/jobs/{job}/explain: why a job ran, did not run, ran late or will run at a given time. A fire is a time at
-which the job is due, and a shadow is a job whose fires start nothing."""
+"""GET /v1/jobs/{job}/explain: why a job ran, did not run, ran late or will run at a given time. A shadow is a job whose
+fires start nothing."""
 
 import heapq
 from collections.abc import Sequence
@@ -193,8 +193,10 @@ class _FireExplainer(ContextUser):
         words = explain_no_fire(job, known, moment.start, moment.end, self._present, self._show)
         if job.dependency is None or job.disabled:
             return VerdictText(FireVerdict.NO_FIRE, words)
-        met = waiting_parent_runs(self._mirror, job, self._present)
-        return VerdictText(FireVerdict.NO_FIRE, words, describe_parent_progress(job.dependency, met, self._show))
+        parent_runs = waiting_parent_runs(self._mirror, job, self._present)
+        return VerdictText(
+            FireVerdict.NO_FIRE, words, describe_parent_progress(job.dependency, parent_runs, self._show)
+        )
 
     async def explain_repetition(self, moment: JobMoment) -> str:
         """Say how a later run has repeated the work of one that did not succeed, if any has."""

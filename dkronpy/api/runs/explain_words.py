@@ -1,5 +1,5 @@
-"""Says in plain English what became of a run or a fire (a time when a job is due), for `explain.py`. The argument
-`show` formats a time in the reader's zone."""
+"""Says in plain English what became of a run or a fire, for `explain.py`. The argument `show` formats a time in the
+reader's zone."""
 
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
@@ -262,11 +262,11 @@ def _describe_removed_fire(edits: Sequence[Edit], start: TimeNs, end: TimeNs, sh
     return ""
 
 
-def describe_parent_progress(dependency: Dependency, met: Sequence[ParentRun], show: TimeFormatter) -> str:
-    """Say which parents have met their condition and which have not; "" if one parent is enough to start the job. `met`
+def describe_parent_progress(dependency: Dependency, runs: Sequence[ParentRun], show: TimeFormatter) -> str:
+    """Say which parents have met their condition and which have not; "" if one parent suffices to start the job. `runs`
     is sorted oldest first, and each parent's oldest run counts."""
     if dependency.needs_only_one_parent:
         return ""
-    done = {run.job: run for run in reversed(met)}
+    done = {run.job: run for run in reversed(runs)}
     left = ", ".join(name for name in dependency.names if name not in done) or "runs that belong together"
     return f"Done: {_describe_parents(done.values(), show) or 'none'}. Still waiting for {left}."

@@ -64,16 +64,16 @@ class RelatedRunReader(ContextUser):
         names = self._order_steps(ancestry, finished.values())
         chain = ChainProgress(first_runs, self._now())
         chain.is_truncated = len(names) > MAX_STEPS
-        met = {name: state_of(self._mirror, name).met for name in names[:MAX_STEPS]}
-        in_store = self._copy_from_mirror(met.keys())
+        waiting = {name: state_of(self._mirror, name).met for name in names[:MAX_STEPS]}
+        in_store = self._copy_from_mirror(waiting.keys())
         await self._history.catch_up()
-        for step in met:
+        for step in waiting:
             job = self._mirror.definitions.get(step) or finished.get(step) or Job(name=step)
             runs = {run.group: run for run in (ancestry.get(step), start) if run is not None and run.job == step}
-            runs |= await self._search(chain, job, since, MAX_SEARCHED_EXECUTIONS // len(met))
+            runs |= await self._search(chain, job, since, MAX_SEARCHED_EXECUTIONS // len(waiting))
             runs |= {run.group: _with_earlier_attempts(run, runs.get(run.group)) for run in in_store[step]}
             if step not in finished or any(map(chain.includes, runs.values())):
-                chain.add_step(job, runs.values(), met[step])
+                chain.add_step(job, runs.values(), waiting[step])
         return chain
 
     async def _read_step_run(self, name: str, group: int) -> StepRun:

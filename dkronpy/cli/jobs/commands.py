@@ -1,6 +1,6 @@
 """Defines `dkron job`, and implements its subcommands that list, show, change and explain jobs.
 
-A fire is a time at which a job is due. A shadow is a job whose fires are recorded but start nothing."""
+A shadow is a job whose fires are recorded but start nothing."""
 
 from argparse import Namespace
 from collections.abc import Generator, Iterable, Iterator

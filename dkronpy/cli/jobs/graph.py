@@ -43,9 +43,9 @@ def _list_edges(jobs: Mapping[str, GraphJob]) -> Iterator[dict[str, object]]:
     for job in jobs.values():
         for parent in job["parents"]:
             # `met` lists the parent's runs that already satisfy the dependency. A run's `group` is its id.
-            met = [run["group"] for run in parent["met"]]
+            runs = [run["group"] for run in parent["met"]]
             details = {"on": parent["on"], "require": job["require"], "window": job["window"]}
-            yield {"parent": parent["job"], "job": job["name"], **details, "met": met}
+            yield {"parent": parent["job"], "job": job["name"], **details, "met": runs}
 
 
 def _render_tree(
@@ -73,8 +73,8 @@ def _describe_conditions(job: GraphJob) -> str:
     for parent in parents:
         on = "" if parent["on"] == "success" else f" {parent['on']}"
         missing = "" if parent["exists"] else " (no such job)"
-        met = " ✓" if parent["met"] else ""
-        parts.append(f"{parent['job']}{on}{missing}{met}")
+        mark = " ✓" if parent["met"] else ""
+        parts.append(f"{parent['job']}{on}{missing}{mark}")
     if len(parents) == 1 and parts == [parents[0]["job"]]:
         return ""
     if job["require"] == "any" or len(parents) < 2:

@@ -1,4 +1,4 @@
-"""Implements `dkron schedule preview`, and formats fires (the times at which a job is due) for other commands."""
+"""Implements `dkron schedule preview`, and formats fires for other commands."""
 
 import re
 from argparse import Namespace

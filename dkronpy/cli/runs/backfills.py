@@ -1,4 +1,4 @@
-"""Implements `dkron job backfill` and `dkron backfill`. A backfill runs a job for past fires (scheduled times)."""
+"""Implements `dkron job backfill` and `dkron backfill`. A backfill runs a job for past fires."""
 
 from argparse import Namespace
 from typing import TYPE_CHECKING

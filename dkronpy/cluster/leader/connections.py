@@ -155,7 +155,7 @@ class _Mailbox[Message]:
 
 
 class _ConnectAttempts:
-    """Paces the attempts to reach a node, and logs each reason for a failure only once."""
+    """Spaces the attempts to reach a node, and logs each reason for a failure only once."""
 
     def __init__(self, node: str, sessions: NodeSessions) -> None:
         self._fields = {"peer": node, "epoch": sessions.epoch}

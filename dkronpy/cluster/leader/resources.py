@@ -1,6 +1,6 @@
 """Declares the leader's dependencies, and the hooks with which features extend the leader.
 
-A term is one server's time as the leader. A fire is a time at which a job is due."""
+A term is one server's time as the leader."""
 
 import random
 from collections.abc import Awaitable, Callable, Collection, Sequence

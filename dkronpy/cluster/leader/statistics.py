@@ -224,7 +224,7 @@ class StatisticsWriter:
         return JobRow(name, *counts, statistics, last_finished_execution(state), values, state.missed_count, dsari_name)
 
     async def _retry(self, work: Callable[[], Awaitable[None]]) -> None:
-        await retry(work, HistoryError, "can't keep the figures of jobs in the history", lambda: RETRY_DELAY_SECONDS)
+        await retry(work, HistoryError, "can't keep the statistics of jobs in the history", lambda: RETRY_DELAY_SECONDS)
 
 
 def _fold_jobs(

@@ -1,4 +1,4 @@
-"""Keeps every job's next fire (scheduled time) ready on a follower, so that it can take over quickly."""
+"""Keeps every job's next fire ready on a follower, so that it can take over quickly."""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final

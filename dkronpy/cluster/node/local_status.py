@@ -47,10 +47,10 @@ async def serve_status(status: Callable[[], LocalStatus]) -> asyncio.Server:
         credentials = writer.get_extra_info("socket").getsockopt(
             socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size
         )
-        told = status()
+        shown = status()
         if not is_own_user(_CREDENTIALS.unpack(credentials)[1]):
-            told = LocalStatus(told.node, told.server, [], [] if told.is_healthy else [HIDDEN_ISSUE], [])
-        writer.write(msgspec.json.encode(told))
+            shown = LocalStatus(shown.node, shown.server, [], [] if shown.is_healthy else [HIDDEN_ISSUE], [])
+        writer.write(msgspec.json.encode(shown))
         writer.close()
 
     return await asyncio.start_unix_server(respond, f"\0{_SOCKET_PREFIX}{secrets.token_hex(8)}")

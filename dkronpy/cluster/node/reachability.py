@@ -25,9 +25,9 @@ log = logging.getLogger(__name__)
 
 ROUND_SECONDS: Final = 15.0
 CHECK_SPACING_SECONDS: Final = 0.2
-"""A round takes at least this long for each node, which limits a server's work if all nodes are in trouble."""
+"""A round takes at least this long for each node, which limits a server's work if all nodes have faults."""
 ROUNDS_PER_ROUTINE_CHECK: Final = 20
-"""A node that sees no sign of trouble skips the other rounds."""
+"""A node that sees no sign of a fault skips the other rounds."""
 PROBE_TIMEOUT_SECONDS: Final = 4.0
 _STAYING_STATUSES: Final = (MemberStatus.ALIVE, MemberStatus.FAILED)
 _TICK_SECONDS: Final = 1.0

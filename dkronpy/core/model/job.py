@@ -1,8 +1,7 @@
 """A job's definition, and its validation. What changes with every run is in `job_state.py`.
 
-A fire is a time at which a job's schedule is due. Dkron and dsari are the schedulers whose jobs dkronpy accepts. To add
-a field, add it to `Job` with its type, default and description, then run `.ci/shapes.py`, which copies the descriptions
-to the API reference."""
+Dkron and dsari are the schedulers whose jobs dkronpy accepts. To add a field, add it to `Job` with its type, default
+and description, then run `.ci/shapes.py`, which copies the descriptions to the API reference."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator

@@ -1,8 +1,8 @@
 """A job's state: its counters, its newest results, and how far the leader has scheduled it.
 
 The state changes with every run, and only the leader writes it, apart from the counters of a restored job. It is stored
-separately from the definition (`job.py`), so that runs never conflict with users' edits. A fire is a time at which the
-job is due. It is decided once the leader has committed whether it runs."""
+separately from the definition (`job.py`), so that runs never conflict with users' edits. A fire is decided once the
+leader has committed whether it runs."""
 
 from enum import StrEnum
 

@@ -1,7 +1,7 @@
 """The store's small records: the leader's progress and lease, cluster settings, and users' requests to the leader.
 
-A fire is a time at which a job is due. It is decided once the leader has committed whether it runs. Unless noted
-otherwise, `since` or `at` is when a record was written, and `by` is the user who wrote it."""
+A fire is decided once the leader has committed whether it runs. Unless noted otherwise, `since` or `at` is when a
+record was written, and `by` is the user who wrote it."""
 
 from collections.abc import Iterable
 from enum import StrEnum

@@ -151,8 +151,8 @@ class ChainProgress:
             return True
         return any(parent.key in self._counts for parent in run.origin.parents)
 
-    def add_step(self, job: Job, candidates: Iterable[StepRun], met: Sequence[ParentRun] = ()) -> None:
-        """Add a job with those of the `candidates` that belong to this chain. `met` is that of the job's state."""
+    def add_step(self, job: Job, candidates: Iterable[StepRun], waiting: Sequence[ParentRun] = ()) -> None:
+        """Add a job with those of the `candidates` that belong to this chain. `waiting` is its `JobState.met`."""
         own = [run for run in candidates if self.includes(run) and not self._is_ahead_of_parent(run)]
         own.sort(key=lambda run: -run.group)
         runs = self._pick_current(own)
@@ -172,7 +172,7 @@ class ChainProgress:
         else:
             state, causes = self._check_parents(dependency)
             if state is StepState.SUCCESS:
-                state, causes = (StepState.WAITING, ()) if is_due else self._explain_absence(job, dependency, met)
+                state, causes = (StepState.WAITING, ()) if is_due else self._explain_absence(job, dependency, waiting)
         earlier = tuple(run for run in own if not self._counts[run.key])
         self.steps[job.name] = ChainStep(job.name, parents, state, tuple(sorted({*causes})), runs, earlier, is_due)
 
@@ -222,17 +222,17 @@ class ChainProgress:
         return StepState.BLOCKED, step.causes if step.state is StepState.BLOCKED else [step.job]
 
     def _explain_absence(
-        self, job: Job, dependency: Dependency, met: Sequence[ParentRun]
+        self, job: Job, dependency: Dependency, waiting: Sequence[ParentRun]
     ) -> tuple[StepState, Iterable[str]]:
         """Return the state of a step that has no run, although the steps before it let it run."""
         ends = [run.ended_at for name in dependency.names if name in self.steps for run in self.steps[name].runs]
         if job.created > (max(ends) if dependency.needs_only_one_parent else min(ends)):
             return StepState.ADDED_LATER, ()
         outside = () if dependency.needs_only_one_parent else {*dependency.names} - self.steps.keys()
-        unpaired = [run.at for run in met if self._counts.get(run.key)]
+        unpaired = [run.at for run in waiting if self._counts.get(run.key)]
         if unpaired and outside:
             is_too_late = self._now > min(unpaired) + dependency.window
-            missing = outside - {run.job for run in met} or outside
+            missing = outside - {run.job for run in waiting} or outside
             return StepState.SKIPPED if is_too_late else StepState.WAITING_FOR_PARENT, missing
         if abs(self._now - max(ends)) < _TRIGGER_GRACE_NS:
             return StepState.WAITING, ()

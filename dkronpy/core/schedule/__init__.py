@@ -1,4 +1,4 @@
-"""Parses schedules and computes their fires, the times at which a job is due. Start with `parser.py` and `base.py`.
+"""Parses schedules and computes their fires. Start with `parser.py` and `base.py`.
 
 This package reads no clock, and no files except those of time zones."""
 

@@ -1,4 +1,4 @@
-"""The `Schedule` interface, which computes fires (the times at which a job is due), and its simple implementations."""
+"""The `Schedule` interface, which computes fires, and its simple implementations."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice

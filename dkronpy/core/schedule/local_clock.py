@@ -1,6 +1,6 @@
 """The base of schedules that match wall-clock times, such as cron's, including their rules for daylight saving time.
 
-A fire is a time at which the schedule is due. ``second`` is a Unix time, and ``local`` a wall-clock time in seconds."""
+``second`` is a Unix time, and ``local`` a wall-clock time in seconds."""
 
 from typing import Final
 

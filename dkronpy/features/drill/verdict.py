@@ -1,4 +1,4 @@
-"""Judges a failover drill by comparing each *fire* (a time at which a job was due) with the runs that started."""
+"""Judges a failover drill by comparing each fire with the runs that started."""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence

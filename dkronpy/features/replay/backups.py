@@ -65,7 +65,7 @@ def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: 
 
 
 def _decided_until(cursor: Cursor, definitions: Sequence[Job], state: JobState) -> TimeNs:
-    """Return the time up to which the leader has decided all fires (scheduled times) of a job."""
+    """Return the time up to which the leader has decided all fires of a job."""
     # A sweep is a backlog of fires that the leader has yet to decide. An edit that it hasn't adopted holds it up, too.
     sweeps = (max(sweep.start - 1, state.decided) for sweep in cursor.sweeps)
     unadopted = (job.since - 1 for job in definitions if job.since > state.adopted)

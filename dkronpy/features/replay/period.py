@@ -49,7 +49,7 @@ def replay(
 def _check_fires(
     record: RecordedJob, active_since: TimeNs, start: TimeNs, end: TimeNs, findings: ReplayFindings
 ) -> None:
-    """Look for fires (scheduled times) that this release computes, but that the recording lacks."""
+    """Look for fires that this release computes, but that the recording lacks."""
     name = record.name
     single = {run.first.fire for run in record.runs if run.first.trigger is Trigger.SCHEDULE and run.first.count == 1}
     # One record can stand for several consecutive fires that did not run.

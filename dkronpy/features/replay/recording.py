@@ -1,7 +1,7 @@
 """Holds the input of `dkron replay`: a cluster's job definitions and executions, from which past states are rebuilt.
 
-A fire is a time at which a job is due. The leader "decides" it by starting, queueing or skipping a run. The executions
-of a run share a `group` number, which is about the time of its fire or trigger. An unstarted run has attempt 0."""
+The leader "decides" a fire by starting, queueing or skipping a run. The executions of a run share a `group` number,
+which is about the time of its fire or trigger. An unstarted run has attempt 0."""
 
 import re
 from bisect import bisect_left

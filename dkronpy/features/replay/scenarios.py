@@ -1,6 +1,6 @@
 """Calls the planner for `dkron replay`, each time on a fresh scheduler state that recreates one past moment.
 
-A fire is a time at which a job is due. A step is the set of decisions that one call of the planner makes."""
+A step is the set of decisions that one call of the planner makes."""
 
 import random
 from collections.abc import Iterable, Iterator, Mapping, Sequence

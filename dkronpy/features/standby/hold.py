@@ -98,9 +98,9 @@ def _extend_leftovers(before: JobState, after: JobState, now: TimeNs) -> Standby
     if after.outage is not None and (before.outage is None or after.outage.noticed != before.outage.noticed):
         new = replace(new, outage=after.outage)
     # `met` lists the runs of parent jobs that count towards this job's next run.
-    met = (*own.met, *(run for run in after.met if run not in before.met))
-    met = fit_into_record(met[::-1][:MAX_WAITING_RUNS_PER_PARENT], _MAX_LEFTOVER_RUNS_BYTES)[::-1]
-    new = replace(new, met=met, spent=own.spent or after.spent > before.spent)
+    parent_runs = (*own.met, *(run for run in after.met if run not in before.met))
+    parent_runs = fit_into_record(parent_runs[::-1][:MAX_WAITING_RUNS_PER_PARENT], _MAX_LEFTOVER_RUNS_BYTES)[::-1]
+    new = replace(new, met=parent_runs, spent=own.spent or after.spent > before.spent)
     if new == own:
         return previous
     if previous is not None:

@@ -4,9 +4,9 @@ import asyncio
 from collections import OrderedDict
 from typing import Final
 
-UNPACED_CALLS: Final = 64
+UNTHROTTLED_CALLS: Final = 64
 """This many calls may be in flight before further ones wait for their connections."""
-_PACE_INTERVAL_SECONDS: Final = 0.05
+_INTERVAL_SECONDS: Final = 0.05
 _MIN_STARTS_PER_INTERVAL: Final = 100
 
 
@@ -14,7 +14,7 @@ class HostQueue:
     """The calls to one host. They begin in the order in which they came, each once fewer calls than its `limit` are in
     flight.
 
-    Below that limit, a burst is paced, so that a fast host gets it over a few connections: a waiting call begins when
+    Below that limit, a burst is throttled, so that a fast host needs few connections: a waiting call begins when
     another one ends. If that moves the queue too slowly, more calls begin, so a slow host delays none of them much."""
 
     def __init__(self) -> None:
@@ -22,7 +22,7 @@ class HostQueue:
         self._waiting = OrderedDict[asyncio.Future[None], int]()
         """The limit of each waiting call."""
         self._starts_in_interval = 0
-        self._pace_timer: asyncio.TimerHandle | None = None
+        self._throttle_timer: asyncio.TimerHandle | None = None
 
     def __len__(self) -> int:
         """Return how many calls are in flight or waiting."""
@@ -30,7 +30,7 @@ class HostQueue:
 
     async def enter(self, limit: int) -> None:
         """Wait until the call may begin. Unless this is cancelled, call `leave` at its end."""
-        if not self._waiting and self._in_flight < min(limit, UNPACED_CALLS):
+        if not self._waiting and self._in_flight < min(limit, UNTHROTTLED_CALLS):
             self._in_flight += 1
             return
         turn = asyncio.get_running_loop().create_future()
@@ -51,24 +51,24 @@ class HostQueue:
         # Replacing every call would keep thousands in flight after a host has recovered, and stall the event loop.
         self._admit(1 if self._starts_in_interval < _MIN_STARTS_PER_INTERVAL else 0)
 
-    def _admit(self, paced_calls: int) -> None:
-        """Let waiting calls begin. Beyond `UNPACED_CALLS` in flight, only `paced_calls` may."""
+    def _admit(self, extra_calls: int) -> None:
+        """Let waiting calls begin. Beyond `UNTHROTTLED_CALLS` in flight, only `extra_calls` may."""
         while self._waiting:
             turn, limit = next(iter(self._waiting.items()))
             if self._in_flight >= limit:
                 return
-            if self._in_flight >= UNPACED_CALLS and paced_calls <= 0:
-                if self._pace_timer is None:
+            if self._in_flight >= UNTHROTTLED_CALLS and extra_calls <= 0:
+                if self._throttle_timer is None:
                     self._starts_in_interval = 0
-                    self._pace_timer = turn.get_loop().call_later(_PACE_INTERVAL_SECONDS, self._keep_pace)
+                    self._throttle_timer = turn.get_loop().call_later(_INTERVAL_SECONDS, self._begin_interval)
                 return
             del self._waiting[turn]
             if not turn.cancelled():
                 turn.set_result(None)
                 self._in_flight += 1
                 self._starts_in_interval += 1
-                paced_calls -= 1
+                extra_calls -= 1
 
-    def _keep_pace(self) -> None:
-        self._pace_timer = None
+    def _begin_interval(self) -> None:
+        self._throttle_timer = None
         self._admit(_MIN_STARTS_PER_INTERVAL - self._starts_in_interval)

@@ -180,11 +180,11 @@ async def test_a_cookie_reaches_no_later_call(client: HttpJobClient):
 
 
 async def test_a_burst_shares_few_connections(client: HttpJobClient, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(host_queue, "_PACE_INTERVAL_SECONDS", 1000)  # A busy machine must not look like a slow host.
+    monkeypatch.setattr(host_queue, "_INTERVAL_SECONDS", 1000)  # A busy machine must not look like a slow host.
     with threaded_server() as server:
         assert set(await asyncio.gather(*(call(client, server.url) for _ in range(500)))) == {""}
     assert len(server.calls) == 500
-    assert len(server.connections) <= host_queue.UNPACED_CALLS
+    assert len(server.connections) <= host_queue.UNTHROTTLED_CALLS
 
 
 @pytest.mark.parametrize(("headers", "max_age", "count"), [({}, 300, 1), ({}, 0, 2), ({"Connection": "close"}, 300, 2)])

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dkronpy.runner.http.host_queue import UNPACED_CALLS, HostQueue
+from dkronpy.runner.http.host_queue import UNTHROTTLED_CALLS, HostQueue
 
 
 async def settle() -> None:
@@ -53,7 +53,7 @@ async def test_a_burst_begins_even_if_no_call_ends() -> None:
     queue = HostQueue()
     calls = [asyncio.create_task(queue.enter(1000)) for _ in range(300)]
     await asyncio.sleep(0)
-    assert sum(call.done() for call in calls) == UNPACED_CALLS
+    assert sum(call.done() for call in calls) == UNTHROTTLED_CALLS
     await asyncio.gather(*calls)
     assert len(queue) == 300
 
@@ -65,7 +65,7 @@ async def test_a_host_that_has_become_fast_gets_its_backlog_over_few_connections
     for _ in range(600):
         queue.leave()
     await asyncio.sleep(0)
-    assert sum(call.done() for call in calls) == 600 + UNPACED_CALLS
+    assert sum(call.done() for call in calls) == 600 + UNTHROTTLED_CALLS
     for _ in range(100):
         queue.leave()
     await asyncio.gather(*calls)

@@ -244,16 +244,16 @@ class JobEvaluation:
     def _notify_trend(self, known: TimeNs) -> TimeNs:
         """Report on the next morning that the job keeps getting slower. `known` and the result are the times when the
         last reported trend was noticed."""
-        pace = self.state.pace
-        if pace is None or pace.trend is None or pace.noticed <= known:
+        durations = self.state.pace
+        if durations is None or durations.trend is None or durations.noticed <= known:
             return known
-        mornings = (self._next_morning(receiver, pace.noticed) for receiver in self._recipients())
+        mornings = (self._next_morning(receiver, durations.noticed) for receiver in self._recipients())
         if not self._has_reached(min(mornings, default=0)):
             return known
-        outage = Outage(OutageKind.UNUSUAL, pace.noticed, self._now, detail="it takes longer each day")
+        outage = Outage(OutageKind.UNUSUAL, durations.noticed, self._now, detail="it takes longer each day")
         if {NotifyEvent.FAILURE, NotifyEvent.UNUSUAL}.intersection(self._job.notify.on):
-            self._notify_once(replace(self._make_subject(outage), urgent=False, trend=pace.trend))
-        return pace.noticed
+            self._notify_once(replace(self._make_subject(outage), urgent=False, trend=durations.trend))
+        return durations.noticed
 
     # ---- Silences, reminders and escalation.
 

@@ -1,8 +1,8 @@
 """Records outages in a job's state. An outage lasts from the job's first failure until it works again.
 
 The functions return a new `JobState`, which the leader commits together with the run's result, so no failure is stored
-without its pending notification. Giving an outage a new `due` time causes a new notification. A *fire* is a time at
-which a job is scheduled, a `group` is the id of a run, and `by_hand` marks runs that a user started."""
+without its pending notification. Giving an outage a new `due` time causes a new notification. A `group` is the id of a
+run, and `by_hand` marks runs that a user started."""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -201,12 +201,12 @@ def record_duration(alerts: AlertState, state: JobState, job: str, result: Execu
     """Return the job's state with the duration of an execution that succeeded."""
     if result.started is None or result.finished is None:
         return state
-    pace = patterns.update_daily_durations(state.pace, result.finished - result.started, alerts.scheduler.now)
-    if pace is state.pace:
+    durations = patterns.update_daily_durations(state.pace, result.finished - result.started, alerts.scheduler.now)
+    if durations is state.pace:
         return state
-    if pace is not None and pace.noticed == alerts.scheduler.now:
+    if durations is not None and durations.noticed == alerts.scheduler.now:
         alerts.pending.add((job,), alerts.scheduler.now)
-    return replace(state, pace=pace)
+    return replace(state, pace=durations)
 
 
 def record_failed_run(

@@ -14,7 +14,7 @@ FORWARDING_WINDOW_NS: Final = 5 * MINUTE
 FORWARDING_INTERVAL_NS: Final = MINUTE
 
 
-class BatchPacer:
+class BatchThrottle:
     """Spaces the batches that alarms and timers start. For example, each job reaches `notify.after` at its own time."""
 
     def __init__(self, interval: DurationNs) -> None:

@@ -21,7 +21,7 @@ from dkronpy.features.alerts.model.notification import (
     node_of_alarm,
 )
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.features.alerts.state.floods import BatchPacer
+from dkronpy.features.alerts.state.floods import BatchThrottle
 from dkronpy.features.alerts.state.outbox import LastMessages
 from dkronpy.features.alerts.state.silences import SilenceIndex, find_active_silence
 from dkronpy.util.work import IncrementalWork
@@ -61,7 +61,7 @@ class PendingAlerts:
         self.silences = dict(silences)
         self.last_batch_id = notified
         self.batch_delay = after
-        self._pacer = BatchPacer(after)
+        self._throttle = BatchThrottle(after)
         self.batch: NotificationBatch | None = None
         self.jobs: dict[str, None] = {}
         """The jobs for the next batch, as an ordered set."""
@@ -124,7 +124,7 @@ class PendingAlerts:
         else:
             self.alarms[name] = alarm
             due = min(alarm.since, now) + self.batch_delay
-            self.start_batch_by(due if name in URGENT_ALARMS else max(due, self._pacer.not_before))
+            self.start_batch_by(due if name in URGENT_ALARMS else max(due, self._throttle.not_before))
 
     def set_silence(self, id: str, silence: Silence | None, now: TimeNs) -> None:
         """Apply a new or deleted (None) silence, and have the affected jobs evaluated without delay."""
@@ -165,12 +165,12 @@ class PendingAlerts:
     def next_batch_time(self) -> TimeNs | None:
         while self._heap and self._evaluation_times.get(self._heap[0][1]) != self._heap[0][0]:
             heapq.heappop(self._heap)
-        times = [max(self._heap[0][0], self._pacer.not_before)] if self._heap else []
+        times = [max(self._heap[0][0], self._throttle.not_before)] if self._heap else []
         return min(times if self._batch_deadline is None else [*times, self._batch_deadline], default=None)
 
     def begin_batch(self, states: Mapping[str, JobState], now: TimeNs) -> NotificationBatch:
         """Begin a batch with everything that is pending or due."""
-        self._pacer.record_batch(self.next_batch_time or now, now)
+        self._throttle.record_batch(self.next_batch_time or now, now)
         while self._heap and self._heap[0][0] <= now:
             at, name = heapq.heappop(self._heap)
             if self._evaluation_times.get(name) == at:

@@ -1,5 +1,4 @@
-"""Lets a follower notice that the leader ignores jobs. The leader must *decide* (run, skip or miss) every *fire*, which
-is a time at which a job is due.
+"""Lets a follower notice that the leader ignores jobs. The leader must *decide* (run, skip or miss) every fire.
 
 A follower has no scheduler state. Each second it checks a few jobs for a fire that should be decided by now. With
 100,000 jobs, a pass over all jobs takes half an hour. But a leader that decides nothing at all is noticed within a

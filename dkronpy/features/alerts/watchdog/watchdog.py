@@ -1,7 +1,7 @@
 """Runs the cluster's health checks on every server, and raises alarms for the faults that last.
 
-It also detects a *standstill*, in which no leader can report anything, and overdue *fires* (scheduled runs that the
-leader has not handled)."""
+It also detects a *standstill*, in which no leader can report anything, and overdue fires, which the leader has not
+handled."""
 
 import asyncio
 import math

@@ -1,4 +1,4 @@
-"""Matches a migrated job's fires (the times at which it is due in this cluster) with the runs of its old scheduler.
+"""Matches a migrated job's fires with the runs of its old scheduler.
 
 Fires and runs are processed in time order, and undecided ones stay in the stored `MachineComparison`. So the result
 doesn't depend on where one observation ends and the next begins. `model/comparison.py` describes the fields."""

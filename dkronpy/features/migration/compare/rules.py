@@ -1,5 +1,5 @@
-"""Describes this cluster's side of the comparison of a migrated job with its old scheduler: the job's fires (the times
-at which it is due), and how far from a fire a run of the old scheduler may start and still match it."""
+"""Describes this cluster's side of the comparison of a migrated job with its old scheduler: the job's fires, and how
+far from a fire a run of the old scheduler may start and still match it."""
 
 import zlib
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,7 @@
 """Defines the stored state of the comparison between a migrated job and the same job in its old scheduler.
 
-The `compare` package matches this cluster's fires (the times at which the job is due) with the old scheduler's runs.
-"Here" means this cluster and "there" the old scheduler. The cutover is the moment when the job changes schedulers."""
+The `compare` package matches this cluster's fires with the old scheduler's runs. "Here" means this cluster and "there"
+the old scheduler. The cutover is the moment when the job changes schedulers."""
 
 from enum import StrEnum
 

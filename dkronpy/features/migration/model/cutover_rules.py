@@ -1,8 +1,8 @@
 """Defines the rules of a cutover, which moves a job between its old scheduler and this cluster, in either direction.
 
-Each fire (scheduled time) must run on exactly one side, but the sides can't change at the same moment. So the job first
-gets a revision under which its fires wait. Then the old job is stopped or resumed, which yields the cutover time.
-Finally, backdated revisions assign the waiting fires to their sides. `Job.shadow` marks the old scheduler's."""
+Each fire must run on exactly one side, but the sides can't change at the same moment. So the job first gets a revision
+under which its fires wait. Then the old job is stopped or resumed, which yields the cutover time. Finally, backdated
+revisions assign the waiting fires to their sides. `Job.shadow` marks the old scheduler's."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final

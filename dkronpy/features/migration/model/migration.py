@@ -1,7 +1,7 @@
 """Defines the record of a job's migration from another scheduler, and the messages to the driver of that scheduler.
 
-A cutover moves the job from the old scheduler to this cluster, or back. One side runs the fires (scheduled times) up to
-the cutover time, and the other side runs the later ones."""
+A cutover moves the job from the old scheduler to this cluster, or back. One side runs the fires up to the cutover time,
+and the other side runs the later ones."""
 
 from collections.abc import Iterable
 from enum import StrEnum

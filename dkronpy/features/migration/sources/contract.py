@@ -1,7 +1,7 @@
 """Defines the interface to an old scheduler, such as cron, from which jobs are migrated to this cluster.
 
 A job's counterpart is the same job in the old scheduler. A cutover stops or resumes the counterpart. One side runs the
-fires (scheduled times) up to the cutover time, and the other side runs the later ones."""
+fires up to the cutover time, and the other side runs the later ones."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Lists the *fires* (scheduled times) of a job over a period, and compares them for two versions of the job.
+"""Lists the fires of a job over a period, and compares them for two versions of the job.
 
 The what-if forecast uses this. An `IncrementalWork` function yields often, so that other tasks can run."""
 

@@ -1,4 +1,4 @@
-"""Moves a *fire* (a scheduled time) of a job on the timeline, by rewriting the schedules that produce it."""
+"""Moves a fire of a job on the timeline, by rewriting the schedules that produce it."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Builds the *tracks* (rows) of the timeline, with the intervals of past runs and of future *fires* (scheduled times).
+"""Builds the *tracks* (rows) of the timeline, with the intervals of past runs and of future fires.
 
 An `IncrementalWork` function yields often, so that its caller can let other tasks run."""
 

@@ -1,7 +1,7 @@
 """Stores what hosts report about external runs, which are runs of a job that something outside the cluster starts.
 
 A host names its run by an `id` of its own. The cluster gives the run a `group`, a number close to its start time. A
-fire is a time at which the job is due. It counts as missed if no run is reported for it."""
+fire counts as missed if no run is reported for it."""
 
 import logging
 import zlib

@@ -1,8 +1,8 @@
 """Stops and resumes migrated jobs in Dkron or another dkronpy cluster, and finds the cutover time (`cut`).
 
-One cluster runs a job's fires (scheduled times) up to that time, and the other runs the later ones. The time is derived
-from what the old cluster has stored, so a repeated request gets the same result. For dkronpy, it is about the time of
-the edit. Dkron never catches up on fires, so its executions show which fires it has started."""
+One cluster runs a job's fires up to that time, and the other runs the later ones. The time is derived from what the old
+cluster has stored, so a repeated request gets the same result. For dkronpy, it is about the time of the edit. Dkron
+never catches up on fires, so its executions show which fires it has started."""
 
 from collections.abc import Iterator, Sequence
 from time import sleep, time_ns

@@ -1,6 +1,6 @@
 """Reads the runs of Kubernetes CronJobs, suspends a CronJob when dkronpy takes its job over (a *cutover*), and resumes
-it on a rollback. A *fire* is a time at which a job is due. One side runs the fires up to the *cutover time*, and the
-other side the later fires. Each `subject` is a dkronpy job with its `counterpart`, the CronJob.
+it on a rollback. One side runs the fires up to the *cutover time*, and the other side the later fires. Each `subject`
+is a dkronpy job with its `counterpart`, the CronJob.
 
 Kubernetes' controller acts on a cached CronJob, so it can start a Job just after a suspension. Therefore no CronJob is
 suspended near a fire, and its last fire is only read once the controller has had time to notice. Before a CronJob is

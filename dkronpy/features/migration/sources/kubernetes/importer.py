@@ -1,5 +1,5 @@
 """Converts Kubernetes CronJobs to dkronpy jobs, for `dkron import kubernetes`. Fields without an equivalent are
-reported by their path. A *fire* is a time at which a job is due, and a *place* says where an object is in its file.
+reported by their path. A *place* says where an object is in its file.
 
 Sources: the API reference of batch/v1, and robfig/cron v3, which the CronJob controller uses for schedules."""
 

@@ -1,5 +1,5 @@
 """Reconstructs the runs of a Kubernetes CronJob from its Jobs, so that they can be compared with the dkronpy job that
-replaces it. A *fire* is a time at which the CronJob is due.
+replaces it.
 
 Sources: the API reference of batch/v1, and the CronJob controller of Kubernetes 1.34."""
 

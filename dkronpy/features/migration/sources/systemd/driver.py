@@ -1,8 +1,8 @@
 """Observes the systemd timers of migrated jobs, and stops or resumes them in a cutover (see `sources/contract.py`).
 
-A timer triggers late, by its accuracy and its random delay. So it is only stopped once it has triggered every fire
-(scheduled time) from before the cutover began. The cutover time (`cut`) is a stopped timer's last trigger, or a resumed
-timer's start. Both are read from systemd and its journal, so a repeated request gets the same time."""
+A timer triggers late, by its accuracy and its random delay. So it is only stopped once it has triggered every fire from
+before the cutover began. The cutover time (`cut`) is a stopped timer's last trigger, or a resumed timer's start. Both
+are read from systemd and its journal, so a repeated request gets the same time."""
 
 import time
 from collections import defaultdict

@@ -10,7 +10,7 @@ _SLOW_STEP_SECONDS: Final = 0.01
 _MAX_PAUSE_SECONDS: Final = 0.1
 
 
-class Pacer:
+class LoopBackpressure:
     """Pauses all requests that share it after one of them has kept the loop busy for long, between two `await`s.
 
     The scheduler needs several turns of the loop to start a run. Without pauses, each of these turns would also run a

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.api.base import pacer
-from dkronpy.api.base.pacer import Pacer
+from dkronpy.api.base import backpressure
+from dkronpy.api.base.backpressure import LoopBackpressure
 from dkronpy.util import time_slices
 
 
@@ -14,7 +14,7 @@ from dkronpy.util import time_slices
 def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     fake = SimpleNamespace(now=0.0)
     fake.monotonic = lambda: fake.now
-    for module in (pacer, time_slices):
+    for module in (backpressure, time_slices):
         monkeypatch.setattr(module, "time", fake)
     return fake
 
@@ -23,7 +23,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 async def test_the_scheduler_gets_all_its_turns_after_a_slow_step(
     clock: SimpleNamespace, seconds: float, expected: str
 ) -> None:
-    shared = Pacer()
+    shared = LoopBackpressure()
     order: list[str] = []
 
     async def request(number: int) -> int:
@@ -54,7 +54,7 @@ async def test_a_cancelled_request_cleans_up(clock: SimpleNamespace, turns: int)
             await asyncio.sleep(0)
             cleaned.set()
 
-    task = asyncio.ensure_future(Pacer().run(request()))
+    task = asyncio.ensure_future(LoopBackpressure().run(request()))
     for _ in range(turns):
         await asyncio.sleep(0)
     task.cancel()
