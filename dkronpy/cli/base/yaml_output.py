@@ -1,12 +1,15 @@
 """Writes the YAML output of `dkron` commands. It is a module of its own, because PyYAML is slow to import."""
 
 from enum import StrEnum
-from typing import Final
+from functools import cache
+from io import StringIO
+from typing import Any, Final, cast
 
 import yaml
 
 from dkronpy.util.files.documents import INVISIBLE_CHARS, SCALAR_RESOLVERS, VerbatimFloat
 
+_TEXT_TAG: Final = "tag:yaml.org,2002:str"
 _Dumper: Final[type[yaml.SafeDumper]] = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
@@ -14,7 +17,40 @@ def to_yaml(data: object) -> str:
     """Return one YAML document. Keys keep their order; texts of several lines become blocks."""
     is_script_job = isinstance(data, dict) and "script" in (data.get("executor_config") or ())
     dumper = _ScriptDumper if is_script_job else _BlockDumper
-    return yaml.dump(data, None, dumper, sort_keys=False, allow_unicode=True, default_flow_style=False, width=2**31 - 1)
+    start = yaml.StreamStartEvent(), yaml.DocumentStartEvent()
+    events = *start, *_list_events(data, dumper(StringIO())), yaml.DocumentEndEvent(), yaml.StreamEndEvent()
+    return yaml.emit(events, None, dumper, allow_unicode=True, width=2**31 - 1)
+
+
+def _list_events(data: object, dumper: yaml.SafeDumper) -> list[yaml.Event]:
+    """Return what `yaml.dump` would emit. That is several times slower, because it examines each repeated key again."""
+    events: list[yaml.Event] = []
+
+    def scalar(value: Any) -> yaml.Event:
+        node = cast("yaml.ScalarNode", dumper.represent_data(value))
+        # The tag is left out if a reader finds it by itself, in the plain form or in quotes.
+        implicit = node.tag == dumper.resolve(yaml.ScalarNode, node.value, (True, False)), node.tag == _TEXT_TAG
+        return yaml.ScalarEvent(None, node.tag, implicit, node.value, style=node.style)
+
+    repeated = cache(scalar)
+
+    def add(value: Any) -> None:
+        if isinstance(value, dict):
+            events.append(yaml.MappingStartEvent(None, None, True, flow_style=False))
+            for key, item in cast("dict[Any, Any]", value).items():
+                add(key)
+                add(item)
+            events.append(yaml.MappingEndEvent())
+        elif isinstance(value, (list, tuple)):
+            events.append(yaml.SequenceStartEvent(None, None, True, flow_style=False))
+            for item in cast("list[Any]", value):
+                add(item)
+            events.append(yaml.SequenceEndEvent())
+        else:  # Equal numbers may be written differently: 1, 1.0, true.
+            events.append(scalar(value) if isinstance(value, int | float) else repeated(value))
+
+    add(data)
+    return events
 
 
 class _BlockDumper(_Dumper):
@@ -39,7 +75,7 @@ def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
         style = "|"
     elif text.strip(INVISIBLE_CHARS) != text:
         style = '"'  # quotes protect invisible characters at either end
-    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=style)
+    return dumper.represent_scalar(_TEXT_TAG, text, style=style)
 
 
 def _represent_number(dumper: yaml.SafeDumper, number: VerbatimFloat) -> yaml.Node:
