@@ -59,7 +59,7 @@ class Waiting:
 
 # ---- Sends requests over a persistent connection, and reads streams. Knows HTTP and JSON, but not the routes.
 
-_CHUNK_BYTES: Final = 64 * 1024
+_CHUNK_BYTES: Final = 256 * 1024
 _MAX_ERROR_TEXT_BYTES: Final = 300
 """A longer plain-text error is not shown, because it is usually a proxy's error page."""
 _SYSTEM_CERTIFICATES: Final = Certificates()

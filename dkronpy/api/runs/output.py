@@ -30,7 +30,8 @@ from dkronpy.storage.history.contract import HistoryError, StoredOutput
 
 log = logging.getLogger(__name__)
 
-_READ_CHUNK_BYTES: Final = 1 << 18
+_EVENT_BYTES: Final = 1 << 18
+_DOWNLOAD_PART_BYTES: Final = 1 << 20
 _LATE_OUTPUT_TIMEOUT_SECONDS: Final = 5.0
 """How many seconds a stream waits for the rest of the output after the execution has ended. The output is stored
 shortly after the end is known, or never if the node lost it."""
@@ -77,7 +78,7 @@ class OutputRoutes(ContextResource, tag="executions"):
 
     async def _send_stored(self, request: Request, key: ExecutionKey, offset: int | None) -> StreamResponse:
         """Return the stored output from the offset up to the first gap, or all of it. A long one is sent in parts."""
-        chunk = await self._read(key, offset or 0)
+        chunk = await self._read(key, offset or 0, _DOWNLOAD_PART_BYTES)
         end = chunk.start + len(chunk.data)
         headers = {
             "Content-Type": "text/plain; charset=utf-8",
@@ -94,7 +95,7 @@ class OutputRoutes(ContextResource, tag="executions"):
         try:
             while chunk.data:
                 await response.write(chunk.data)
-                chunk = await self._read(key, end)
+                chunk = await self._read(key, end, _DOWNLOAD_PART_BYTES)
                 if chunk.start != end:
                     if offset is not None or not chunk.data:
                         break
@@ -122,7 +123,7 @@ class OutputRoutes(ContextResource, tag="executions"):
                     return  # Without an `end`, the client reconnects and is told the new name.
                 has_ended = execution is None or execution.state.is_final
                 before = offset
-                while (chunk := await self._read(key, offset)).data:
+                while (chunk := await self._read(key, offset, _EVENT_BYTES)).data:
                     # After a gap in the output, the bytes of an incomplete character are useless.
                     if chunk.start != offset:
                         decoder.reset()
@@ -160,8 +161,8 @@ class OutputRoutes(ContextResource, tag="executions"):
         if text:
             await stream.write(encode_event("output", encode({"offset": offset, "data": text}), str(next_offset)))
 
-    async def _read(self, key: ExecutionKey, offset: int) -> StoredOutput:
-        return await self._history.read_output(*key, offset=offset, limit=_READ_CHUNK_BYTES)
+    async def _read(self, key: ExecutionKey, offset: int, limit: int) -> StoredOutput:
+        return await self._history.read_output(*key, offset=offset, limit=limit)
 
 
 def _encode_times(execution: Execution) -> bytes:
