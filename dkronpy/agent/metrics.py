@@ -5,8 +5,9 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from dkronpy.agent.agent import Agent, BackgroundTask
-from dkronpy.cluster.metrics import Metrics, statsd
+from dkronpy.cluster.metrics import statsd
 from dkronpy.cluster.metrics.gauges import CertificateGauge, DiskGauges
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.util.periodic import aligned_delay
 
 LAG_PROBE_SECONDS: Final = 0.25

@@ -10,7 +10,7 @@ from dkronpy.api.base.context import ApiContext, ApiHooks
 from dkronpy.api.base.routing import Resource
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.leader.resources import FireSuspension, TermContext, TermTask
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import KeyProvider

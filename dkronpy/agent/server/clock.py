@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from dkronpy.cluster.election.clocks import COMPARISON_TIMEOUT_SECONDS, PeerClocks, measure_clock_offset
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member

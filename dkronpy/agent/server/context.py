@@ -7,7 +7,7 @@ from typing import NamedTuple
 from dkronpy.agent.diagnostics import NodeDiagnostics
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import Gossip
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.cluster.node.node import Node
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member

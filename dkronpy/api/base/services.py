@@ -6,7 +6,7 @@ from typing import Protocol
 
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.cluster.replication.data_directory import Membership
 from dkronpy.cluster.replication.diagnostics import ClusterView

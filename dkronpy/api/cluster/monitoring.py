@@ -20,7 +20,7 @@ from dkronpy.api.base.describe import STRING, MediaTypes
 from dkronpy.api.base.responses import JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, Resource, route
 from dkronpy.api.base.schemas import Availability, Timestamp
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.cluster.node.local_status import HIDDEN_ISSUE
 from dkronpy.core.model.auth.roles import Access, Permission
 from dkronpy.core.values.times import format_rfc3339

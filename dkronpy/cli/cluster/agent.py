@@ -52,6 +52,6 @@ def run_agent(_context: CommandContext, arguments: Namespace) -> int:
     loaded = load_config(options)
     check_requirements(loaded.settings)
 
-    from dkronpy import agent
+    from dkronpy.agent import main
 
-    return agent.run(loaded, reload=lambda: config.load(options, os.environ), had_sighup=lambda: bool(early_hangups))
+    return main.run(loaded, reload=lambda: config.load(options, os.environ), had_sighup=lambda: bool(early_hangups))

@@ -22,8 +22,8 @@ from dkronpy.cluster.leader.sessions import NodeSession, NodeSessions
 from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
 from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.cluster.leader.step_size import BASE_CHANGES, next_step_size
-from dkronpy.cluster.metrics import LeaderView
 from dkronpy.cluster.metrics.busy_time import thread_busy_time
+from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.leader.failure_log import FailureLog
 from dkronpy.cluster.leader.migration_requests import PendingNodeRequests
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.records import Epoch

@@ -15,7 +15,7 @@ from dkronpy.cluster.leader.failure_log import FailureLog
 from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.sessions import NodeSessions
 from dkronpy.cluster.leader.term import take_over
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStatus

@@ -26,7 +26,7 @@ from dkronpy.api.jobs.validation import validate_job
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.cluster.leader.renames import Renamer
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.cluster.replication.data_directory import Membership
 from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.core.model.job_state import JobState

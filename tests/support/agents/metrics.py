@@ -10,9 +10,9 @@ from aiohttp.test_utils import make_mocked_request
 
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.api.cluster.monitoring import MetricsRoutes
-from dkronpy.cluster.metrics import LeaderView, Metrics
-from dkronpy.cluster.metrics.gauges import CertificateGauge, ClusterGauges, DiskGauges
+from dkronpy.cluster.metrics.gauges import CertificateGauge, ClusterGauges, DiskGauges, LeaderView
 from dkronpy.cluster.metrics.job_metrics import JobRow
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.cluster.replication.gauges import StoreGauges
 from dkronpy.core.model.job import Job

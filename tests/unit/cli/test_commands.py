@@ -920,7 +920,7 @@ def test_a_key_missing_on_some_nodes_is_1(dkron: Dkron, server: FakeServer) -> N
 
 
 def test_the_agent_gets_its_arguments_unparsed(dkron: Dkron, monkeypatch: pytest.MonkeyPatch) -> None:
-    import dkronpy.agent
+    import dkronpy.agent.main
 
     seen: list[Any] = []
 
@@ -932,7 +932,7 @@ def test_the_agent_gets_its_arguments_unparsed(dkron: Dkron, monkeypatch: pytest
         seen.append((loaded, reload(), before, had_sighup()))
         return 7
 
-    monkeypatch.setattr(dkronpy.agent, "run", run)
+    monkeypatch.setattr(dkronpy.agent.main, "run", run)
     ours = {number: signal.getsignal(number) for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGQUIT)}
     result = dkron(
         "agent",
@@ -964,12 +964,12 @@ def test_an_invalid_configuration_is_2_with_every_problem(dkron: Dkron) -> None:
 
 
 def test_errors_of_the_agent_are_not_output_errors(dkron: Dkron, monkeypatch: pytest.MonkeyPatch) -> None:
-    import dkronpy.agent
+    import dkronpy.agent.main
 
     def fail(*_: Any, **__: Any) -> int:
         raise PermissionError(13, "Permission denied", "/data")
 
-    monkeypatch.setattr(dkronpy.agent, "run", fail)
+    monkeypatch.setattr(dkronpy.agent.main, "run", fail)
     with pytest.raises(PermissionError):
         dkron("agent", "--server")
 

@@ -18,7 +18,7 @@ from dkronpy.cluster.leader.failure_log import FailureLog
 from dkronpy.cluster.leader.leader import CHECK_INTERVAL_SECONDS, Leader
 from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.term import take_over
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.cluster.rpc.channel import MAX_FRAME_BYTES
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Job
 from dkronpy.core.model.nodes.member import Member

@@ -13,9 +13,9 @@ import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.metrics.exporter import Exporter
 from dkronpy.cluster.metrics.job_metrics import JobMetricsRenderer, JobRow, add_to_digest
+from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionState

@@ -4,7 +4,7 @@ import pytest
 from aiohttp.test_utils import make_mocked_request
 
 from dkronpy.api.cluster.monitoring import MetricsRoutes
-from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.node import Metrics
 
 
 @pytest.mark.parametrize(
