@@ -11,8 +11,10 @@ import pytest
 from dkronpy.cli.commands import build_parser, find_positional_words
 from tests.docs.page import ROOT
 from tests.docs.test_pages import PAGES, anchors
+from tests.support.features.removable import needs_all_features, uses_deleted_feature
 
 
+@needs_all_features
 def test_the_generated_parts_are_up_to_date():
     subprocess.run([sys.executable, ROOT / ".ci/reference", "--check"], check=True)
 
@@ -34,7 +36,8 @@ def _commands_that_no_page_runs():
         blocks += re.findall(r"(?s)<!-- by hand.*?```\w+\n(.*?)```", page.read_text())
     for line in re.findall(r"(?m)(?:^|\| |^sudo )dkron (.*)", "".join(blocks).replace("\\\n", "")):
         words = shlex.split(re.sub(r"\$\(.*?\)", "value", line), comments=True)
-        yield list(takewhile(lambda word: word not in ("|", "<", ">", ">>", "2>", "&", "&&"), words))
+        if not uses_deleted_feature(f"dkron {line}"):
+            yield list(takewhile(lambda word: word not in ("|", "<", ">", ">>", "2>", "&", "&&"), words))
 
 
 @pytest.mark.parametrize("arguments", list(_commands_that_no_page_runs()), ids=" ".join)

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.page import ROOT, Block, Reader, read, typed
+from tests.support.features.removable import needs_all_features, uses_deleted_feature
 
 LINK = re.compile(r"\]\(([^)\s]+)\)|src(?:set)?=\"([^\"]+)\"")
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
@@ -19,7 +20,8 @@ def _with_needs(page: Path) -> object:
     text = page.read_text()
     programs = " ".join(re.findall(r"<!-- needs: (.*) -->", text)).split()
     root = pytest.mark.skipif("<!-- as root -->" in text and os.geteuid() != 0, reason="its reader is root")
-    return pytest.param(page, marks=[pytest.mark.needs(*programs), root], id=str(page.relative_to(ROOT)))
+    marks = [pytest.mark.needs(*programs), root, *([needs_all_features] if uses_deleted_feature(text) else [])]
+    return pytest.param(page, marks=marks, id=str(page.relative_to(ROOT)))
 
 
 @pytest.mark.timeout(600)

@@ -8,6 +8,7 @@ from typing import Any
 import yaml
 
 from dkronpy.api.openapi import find_openapi_file
+from tests.support.features.removable import uses_deleted_feature
 
 METHODS = ("get", "put", "post", "patch", "delete")
 
@@ -27,7 +28,8 @@ class Operation:
 
 def specification() -> dict[str, Any]:
     """Return the content of openapi.yaml."""
-    return yaml.load(find_openapi_file().read_bytes(), yaml.CSafeLoader)
+    spec = yaml.load(find_openapi_file().read_bytes(), yaml.CSafeLoader)
+    return spec | {"paths": {path: item for path, item in spec["paths"].items() if not uses_deleted_feature(path)}}
 
 
 @cache

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from dkronpy.features import FEATURE_NAMES
+from tests.support.features.removable import REMOVABLE
 from tests.support.programs import ROOT
 
 
@@ -12,7 +13,7 @@ def test_the_list_names_every_feature() -> None:
     assert sorted(FEATURE_NAMES) == sorted(file.parent.name for file in ROOT.glob("dkronpy/features/*/__init__.py"))
 
 
-@pytest.mark.parametrize("name", ["migration", "drill", "replay"])
+@pytest.mark.parametrize("name", REMOVABLE)
 def test_a_feature_can_be_deleted_with_the_folders_of_its_name(name: str) -> None:
     imported = re.compile(rf"(?:from|import) (?:dkronpy\.features|tests[\w.]*)(?:\.| import .*\b){name}\b")
     files = [file.relative_to(ROOT) for top in ("dkronpy", "tests", "bench") for file in ROOT.glob(f"{top}/**/*.py")]

@@ -6,6 +6,7 @@ import pytest
 
 from tests.integration.cli.conftest import Dkron
 from tests.support.executors.ecs import REGION, as_aws, new_cluster, write
+from tests.support.features.removable import uses_deleted_feature
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("moto_server")
@@ -18,6 +19,7 @@ def ecs(monkeypatch, tmp_path):
         yield front
 
 
+@pytest.mark.skipif(uses_deleted_feature("dkron import"), reason="it needs migration")
 def test_a_job_of_dkron_is_imported_runs_and_is_killed(ecs, agent, tmp_path):
     name = new_cluster(ecs)
     config = {

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.agents.cluster import Cluster, ClusterNode
+from tests.support.features.removable import uses_deleted_feature
 from tests.support.waiting import until
 
 JOB = {"executor": "shell", "executor_config": {"command": "true"}, "tags": {"server": "true:1"}}
@@ -52,6 +53,7 @@ def test_jobs_keep_their_times_until_somebody_changes_the_zone(pair: Cluster) ->
     runs = until(lambda: second.call("GET", "/v1/jobs/now/executions"), 30, "the job runs")
     assert min(run["group"] for run in runs) == changed.timestamp() * 10**9
     assert noon(second) == "12:00"
-    assert "none of them differently" in until(
-        lambda: "proves nothing" not in (said := second.dkron("replay", "--from=1h")) and said, 30, "a replay"
-    )
+    if not uses_deleted_feature("dkron replay"):
+        assert "none of them differently" in until(
+            lambda: "proves nothing" not in (said := second.dkron("replay", "--from=1h")) and said, 30, "a replay"
+        )

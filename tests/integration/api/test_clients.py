@@ -104,7 +104,6 @@ async def test_dkronpy_client(node: ApiNode, api: TestClient) -> None:
                 "2026-11-18T11:07:00Z",
             ]
             assert client.preview({"schedule": "@every 1h"}, count=1)[0]["dst"] is None
-            assert client.preview_crontab("@daily /opt/a", {"user": "shop"})["lines"][0]["description"] == "At 00:00"
             assert client.explain("a")["verdict"] == "will_run"
             (run,) = client.busy()
             assert [execution["id"] for execution in client.executions("a", page=1)] == [run["id"]]

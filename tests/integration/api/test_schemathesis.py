@@ -11,6 +11,7 @@ import pytest
 from dkronpy.api.openapi import find_openapi_file
 from tests.conftest import FULL, sample
 from tests.support.agents.api_node import GROUP, NODE
+from tests.support.operations import specification
 
 ROOT = Path(__file__).parents[3]
 JOBS = 20
@@ -62,6 +63,7 @@ def test_all_answers_are_documented(tmp_path: Path, port: int, known: bool) -> N
         f"--checks={','.join(CHECKS)}",
         "--phases=examples,coverage,fuzzing",
         "--exclude-operation-id=events",  # endless stream
+        *(f"--include-path={path}" for path in specification()["paths"]),
         "--request-timeout=60",
         "--warnings=off",
         "--generation-database=none" if FULL else "--generation-deterministic",

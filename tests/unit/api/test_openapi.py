@@ -14,6 +14,7 @@ from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.routing import Resource, route
 from dkronpy.core.model.auth.roles import Permission
 from tests.support.agents.api_node import api_node
+from tests.support.features.removable import needs_all_features
 from tests.support.operations import specification
 
 METHODS = {"get", "put", "post", "patch", "delete"}
@@ -122,6 +123,7 @@ def test_a_docstring_cannot_describe_what_its_route_lacks(monkeypatch: pytest.Mo
         writer.describe("jobs")
 
 
+@needs_all_features
 def test_generated_files_are_up_to_date(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.syspath_prepend(SCRIPTS)
     for path, text in run_path(str(SCRIPTS / "shapes.py"))["generate_files"]().items():

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from dkronpy.cli.commands import build_parser
+from tests.support.features.removable import uses_deleted_feature
 from tests.support.outside.fake_api import FakeServer
 from tests.unit.cli import test_formats
 from tests.unit.cli.conftest import Dkron
@@ -439,7 +440,7 @@ def test_every_command_is_covered() -> None:
         assert here or path in OTHERS or path.startswith("dkron import "), path
 
 
-@pytest.mark.parametrize("name", COMMANDS)
+@pytest.mark.parametrize("name", [name for name in COMMANDS if not uses_deleted_feature(f"dkron {name}")])
 def test_all_formats(dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     argv, answers = COMMANDS[name]
     for (method, path), answer in answers.items():

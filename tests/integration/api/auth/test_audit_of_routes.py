@@ -18,6 +18,7 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, job, recorded
 from tests.support.agents.api_node import NODE, ApiNode, FakeKeyring, api_node
+from tests.support.features.removable import needs_all_features, uses_deleted_feature
 from tests.support.operations import specification
 
 OF_JOIN_TOKENS = {"createJoinCommand"}
@@ -130,6 +131,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
 ]
 
 
+@needs_all_features
 def test_every_route_that_writes_is_tried() -> None:
     """A new one needs a step above, or a reason why it leaves no act."""
     paths = specification()["paths"]
@@ -153,7 +155,7 @@ async def test_every_route_that_writes_leaves_an_act(tmp_path: Path, monkeypatch
         await node.write(Put(node.keys.cursor(), encode(Cursor(2 * NOW))))
         running = Execution("a", NOW, 1, NODE, ExecutionState.RUNNING, decided=NOW)
         known = {"flying": running.id}
-        for operation, method, path, body, told in STEPS:
+        for operation, method, path, body, told in (step for step in STEPS if not uses_deleted_feature(step[2])):
             node.now += SECOND
             if operation == "killExecution":
                 await node.fly(running)

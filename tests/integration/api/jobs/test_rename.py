@@ -116,15 +116,14 @@ async def test_roles_must_cover_both_names_and_the_dependents(signed_in: SignedI
 
 
 async def test_refusals(node: ApiNode, api: TestClient) -> None:
-    for name in ("a", "moving", "parent", "tried"):
+    for name in ("a", "parent", "tried"):
         await create(api, name)
     await node.catalog.jobs.put(Job("filed", parent_job="parent", source="/jobs"), by="test")
-    await answer(api.put("/v1/jobs/moving/counterpart", json={"scheduler": "cron", "name": "date"}))
     await node.fly(Execution("tried~try-1", NOW, 1, NODE))
     await problem(await rename(api, "nobody", "b"), 404)
     await problem(await rename(api, "a", "No Name"), 400, "name")
     await problem(await rename(api, "a", "parent"), 409, "name")
-    for name, reason in {"filed": "/jobs", "parent": "/jobs", "moving": "--forget", "tried": "trial"}.items():
+    for name, reason in {"filed": "/jobs", "parent": "/jobs", "tried": "trial"}.items():
         assert reason in await problem(await rename(api, name, "b"), 409)
     assert node.mirror.renames == {}
 

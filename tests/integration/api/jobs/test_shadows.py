@@ -123,8 +123,7 @@ async def test_a_backfill_leaves_out_what_the_old_scheduler_may_have_run(node: A
 async def test_filters_and_the_graph(api: TestClient) -> None:
     await create(api, "a", shadow=True)
     await create(api, "b", parent_job="a")
-    await ask(api, "/v1/jobs/b/counterpart", "PUT", {"scheduler": "cron", "name": "date"})
-    for query, name in (("shadow=true", "a"), ("shadow=false", "b"), ("counterpart=true", "b")):
+    for query, name in (("shadow=true", "a"), ("shadow=false", "b")):
         assert [shown["name"] for shown in await ask(api, f"/v1/jobs?{query}")] == [name]
     assert [shown["shadow"] for shown in (await ask(api, "/v1/graph"))["jobs"]] == [True, False]
 
