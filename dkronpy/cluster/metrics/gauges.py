@@ -17,8 +17,9 @@ from dkronpy.cluster.metrics.job_metrics import JobRow
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.options.checks import PerformanceValue, parse_performance_data
+from dkronpy.core.planner.admission.fair_queue import Work
+from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.state.load import OVERLOADED_AFTER_NS, Bottleneck
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.time_slices import cooperatively
@@ -114,17 +115,10 @@ class LeaderView:
         return max(self.now() - first[0], 0) / 1e9 if first is not None else 0
 
     @property
-    def throttling_seconds(self) -> float:
-        """How long queued runs have been waiting for busy nodes."""
-        return self.scheduler.load.throttling_duration(self.now()) / 1e9
-
-    @property
     def bottleneck(self) -> Bottleneck | None:
         """What limits the cluster, if it has more runs to start than it can handle."""
         load = self.scheduler.load
-        if load.is_overloaded:
-            return load.bottleneck
-        return Bottleneck.NODES if load.throttling_duration(self.now()) >= OVERLOADED_AFTER_NS else None
+        return load.bottleneck if load.is_overloaded else None
 
     async def rows(self, limit: int | None = None) -> list[JobRow]:
         """Return the figures of all jobs except shadow jobs, or of the first `limit` of them."""
@@ -143,7 +137,7 @@ class LeaderGauges(Collector):
             return
         scheduler = leader.scheduler
         waiting = sum(map(len, scheduler.queue.by_job.values()))
-        retries = len(scheduler.runs.retries) + len(scheduler.due_retries)
+        retries = len(scheduler.runs.retries) + scheduler.waiting.sizes[Work.RETRY]
         unavailable = leader.history_unavailable_seconds()
         for name, help_text, value in (
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag_seconds),

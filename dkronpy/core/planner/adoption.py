@@ -5,23 +5,23 @@ the definition that applied at that time. All changes go into a step, which is o
 
 import heapq
 from collections.abc import Sequence
-from itertools import chain, islice, pairwise
+from itertools import islice, pairwise, zip_longest
 
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import AdoptionProgress, JobState
 from dkronpy.core.model.runs.statistics import RunStatistics
+from dkronpy.core.planner.admission.control import Verdict
+from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.counters import restore_counters
-from dkronpy.core.planner.dependents import ParentThrottle
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
-from dkronpy.core.planner.state.load import Bottleneck
-from dkronpy.core.planner.step import Decision, Step
+from dkronpy.core.planner.state.definitions import JobBacklog, find_renewal
+from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS, BacklogSpan, decide_span, was_slow_to_count
-from dkronpy.core.planner.timing.definitions import JobBacklog, find_renewal
 from dkronpy.core.planner.timing.exclusions import early_fires
-from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, catchup_window
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.planner.timing.follow_ups import keep_earlier_work
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -33,130 +33,76 @@ _MAX_DECISIONS_PER_PORTION = 20
 
 
 def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Decide past fires and adopt edits, job by job, while the step has room."""
-    parents = ParentThrottle(scheduler)
-    scheduler.has_held_backlog = False
+    """Adopt new edits while the step has room. A job that has to catch up first gets a ticket."""
     for name in [*islice(scheduler.newly_edited, step.max_changes)]:
-        if not _adopt_unless_late(scheduler, step, parents, name, now):
+        if not step.has_room(3):
             return
         del scheduler.newly_edited[name]
-    for name in _find_pressing_backlogs(scheduler, step.max_changes):
-        if not scheduler.load.has_backlog_turns:
-            break
-        if not _catch_up(scheduler, step, parents, name, now, is_pressing=True):
-            return
-    for name in [*islice(scheduler.backlogs, step.max_changes)]:
-        if not _catch_up(scheduler, step, parents, name, now, is_pressing=False):
-            return
+        if name not in scheduler.backlogs:
+            continue
+        edits = scheduler.edits_to_adopt(name)
+        spans = scheduler.backlog_spans(name, edits)
+        # Jobs that are late already must not delay the edits of those that are on time.
+        is_late = bool(spans) and spans[0].has_fire_until(now - ON_TIME_TOLERANCE_NS)
+        ticket = Ticket(name, Work.BACKLOG, "late edit" if is_late else "edit")
+        if not spans:
+            _adopt(scheduler, step, name, edits)
+        elif not is_late and scheduler.admit(spans[0].job) is Verdict.ADMITTED:
+            catch_up(scheduler, step, ticket, may_run=True)
         if name in scheduler.backlogs:
-            if _must_all_wait(scheduler):
-                return
-            scheduler.backlogs[name] = scheduler.backlogs.pop(name)  # The next step begins with other jobs.
+            scheduler.enqueue(ticket)
     if scheduler.cursor.sweeps and not scheduler.backlogs:
         step.cursor = scheduler.cursor = replace(scheduler.cursor, sweeps=())
 
 
-def _find_pressing_backlogs(scheduler: SchedulerState, limit: int) -> list[str]:
-    """Return jobs that must catch up even if the cluster stays busy. Edited jobs come first, because the cursor stands
-    still until they are adopted. A job's triggers and queued runs also wait for its backlog."""
-    backlogs = scheduler.backlogs
-    preferred = scheduler.preferred_backlogs
-    while preferred and preferred[0] not in backlogs:
-        preferred.popleft()
-    if len(backlogs) == len(scheduler.edited):  # No sweep is under way, so the queue needs no search.
-        return [*islice(scheduler.edited, limit)]
-    oldest_in_burst = (line.triggers[0] for line in scheduler.triggers.burst.lines.values())
-    triggered = (name for name, _ in chain(scheduler.triggers.ready, islice(oldest_in_burst, limit)))
-    names = chain(scheduler.edited, triggered, preferred, scheduler.queue.to_check)
-    return [*islice(filter(backlogs.__contains__, names), limit)]
-
-
-def _adopt_unless_late(scheduler: SchedulerState, step: Step, parents: ParentThrottle, name: str, now: TimeNs) -> bool:
-    """Adopt a job's new edits even if the cluster is busy. Return whether the step can go on with another job.
-
-    A job that is late already is left to `_catch_up`, so that it doesn't delay the edits of jobs that are on time."""
-    while name in scheduler.backlogs and step.has_room(3):
-        edits = scheduler.edits_to_adopt(name)
-        if not (spans := scheduler.backlog_spans(name, edits)):
-            _adopt(scheduler, step, name, edits)
-            break
-        span = spans[0]
-        if span.has_fire_until(now - ON_TIME_TOLERANCE_NS) and not scheduler.is_urgent(span.job):
-            break
-        if not (size := _allow_portion(scheduler, parents, name)):
-            break
-        if was_slow_to_count(span, _decide_portion(scheduler, step, name, span, edits, now, size)):
-            return False
-    return step.has_room(3)
-
-
-def _catch_up(
-    scheduler: SchedulerState, step: Step, parents: ParentThrottle, name: str, now: TimeNs, *, is_pressing: bool
-) -> bool:
-    """Decide a job's past fires and adopt its edits. Return whether the step can go on with another job.
-
-    The cluster's load sets the pace, because catching up must not flood the nodes."""
-    load = scheduler.load
-    while name in scheduler.backlogs and step.has_room(3):
-        if not (load.has_backlog_turns if is_pressing else _may_catch_up(scheduler, name, now)):
-            break
-        edits = scheduler.edits_to_adopt(name)
-        if not (spans := scheduler.backlog_spans(name, edits)):
-            _adopt(scheduler, step, name, edits)
-            break
-        if not (size := _allow_portion(scheduler, parents, name)):
-            break
-        decisions = _decide_portion(scheduler, step, name, spans[0], edits, now, size)
-        if is_pressing:
-            load.use_backlog_turns(len(decisions))
-        if was_slow_to_count(spans[0], decisions):
-            return False
-    return step.has_room(3)
-
-
-def _may_catch_up(scheduler: SchedulerState, name: str, now: TimeNs) -> bool:
-    """Return whether the job's backlog adds no runs to a busy part of the cluster."""
-    busy = scheduler.load.busy
-    job = scheduler.known_job(name)
-    if job is None or not busy.affects(job, scheduler.candidates):
+def catch_up(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+    """Decide a portion of the job's past fires. If none are left, adopt its edits."""
+    name = ticket.job
+    if name not in scheduler.backlogs:
         return True
-    edits = scheduler.backlogs[name].edits
-    end = max([sweep.to for sweep in scheduler.cursor.sweeps] + [edit.since for edit in edits], default=0)
-    return now - end > catchup_window(job, scheduler.schedule(job), end) and busy.waits_for_runs_to_end(job)
+    edits = scheduler.edits_to_adopt(name)
+    if spans := scheduler.backlog_spans(name, edits):
+        may_run = may_run or _holds_up_chain(scheduler, name)
+        if not _decide_portion(scheduler, step, ticket, spans[0], edits, may_run=may_run):
+            return False
+    if not spans or (step.has_room(3) and not scheduler.backlog_spans(name, edits)):
+        _adopt(scheduler, step, name, edits)
+    if name in scheduler.backlogs:
+        scheduler.enqueue(ticket)
+    return True
 
 
-def _must_all_wait(scheduler: SchedulerState) -> bool:
-    """Return whether it is pointless to search for other jobs that may catch up."""
-    busy = scheduler.load.busy
-    return busy.bottleneck in (Bottleneck.LEADER, Bottleneck.HISTORY) or busy.nodes.issuperset(scheduler.spools)
-
-
-def _allow_portion(scheduler: SchedulerState, parents: ParentThrottle, name: str) -> int:
-    """Return how many decisions on the job's past fires may be made now. With 0, it waits for its dependent jobs."""
-    size = min(parents.count_backlog_runs(name), _MAX_DECISIONS_PER_PORTION)
-    scheduler.has_held_backlog |= not size
-    return size
+def _holds_up_chain(scheduler: SchedulerState, name: str) -> bool:
+    """Return whether a chain may be waiting for the job's backlog. If an edit has reversed that chain, waiting for the
+    job's own dependents would block both forever."""
+    ended = (scheduler.runs[key] for keys in scheduler.ended_runs.values() for key in keys)
+    return name in scheduler.triggers.chained or any(name in run.dependents for run in ended)
 
 
 def _decide_portion(
-    scheduler: SchedulerState, step: Step, name: str, span: BacklogSpan, edits: Sequence[Edit], now: TimeNs, size: int
-) -> list[Decision]:
-    """Return up to `size` decisions on the span's oldest fires, and record the progress in the job's state."""
-    limit = min(step.max_changes - step.changes - 1, size)
+    scheduler: SchedulerState, step: Step, ticket: Ticket, span: BacklogSpan, edits: Sequence[Edit], *, may_run: bool
+) -> bool:
+    """Decide the span's oldest fires, and record the progress in the job's state. Return whether there was any."""
+    now = scheduler.now
+    limit = min(step.max_changes - step.changes - 1, _MAX_DECISIONS_PER_PORTION if may_run else 1)
     decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit)
-    for count, decision in enumerate(decisions, 1):
+    if was_slow_to_count(span, decisions):
+        scheduler.waiting.close(scheduler.flow_of(ticket))
+    if decisions and decisions[0].reason is None and not may_run:
+        return False
+    for decision, following in zip_longest(decisions, decisions[1:]):
         apply_decision(scheduler, step, decision, now)
-        if count < len(decisions) and not step.has_room(3):  # A run on many nodes may fill the step.
+        is_refused = following and following.reason is None and scheduler.admit(span.job) is not Verdict.ADMITTED
+        if is_refused or (following and not step.has_room(3)):  # A run on many nodes may fill the step.
             position = decision.last or decision.fire
-            del decisions[count:]
             break
-    state = scheduler.state(name)
+    state = scheduler.state(ticket.job)
     if edits:
         state = replace(state, adopting=AdoptionProgress(edits[-1].since, position))
     else:
         state = replace(state, decided=position)
-    step.set_state(scheduler.states, name, state)
-    return decisions
+    step.set_state(scheduler.states, ticket.job, state)
+    return True
 
 
 def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edit]) -> None:
@@ -164,9 +110,10 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     backlog = scheduler.backlogs[name]
     state = scheduler.state(name)
     scheduler.queue.check_again(name)
+    for line in scheduler.triggers.lines.get(name, {}).values():
+        scheduler.enqueue(line.ticket)
     if not edits:
-        del scheduler.backlogs[name]
-        scheduler.edited.pop(name, None)
+        scheduler.remove_backlog(name)
         return
     since = edits[-1].since
     newest = edits[-1].job
@@ -203,12 +150,9 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
         scheduler.adopt(newest)
     if deletions or name in scheduler.kept_results:
         scheduler.plan_purge(name, state)
-    later_edits = backlog.edits[len(edits) :]
-    if later_edits:
-        scheduler.backlogs[name] = scheduler.edited[name] = JobBacklog(newest, later_edits)
-        scheduler.timeline.remove(name)
-    else:
-        del scheduler.backlogs[name], scheduler.edited[name]
+    scheduler.remove_backlog(name)
+    if later_edits := backlog.edits[len(edits) :]:
+        scheduler.set_backlog(name, JobBacklog(newest, later_edits))
     # An ephemeral parent can't be deleted until its last dependent job has left it.
     parents = () if backlog.adopted is None else backlog.adopted.parents
     freed = [parent for parent in parents if parent not in scheduler.dependents]

@@ -13,6 +13,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.records import MAX_BACKFILL_FIRES, Backfill, BackfillPolicy, BackfillProgress
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, Trigger, TriggerOrigin
+from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.chains import find_steps
 from dkronpy.core.planner.dependents import runs_under_way
 from dkronpy.core.planner.missing_nodes import find_nodes, next_queued_run
@@ -24,7 +25,7 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule, schedule_env
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
-from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.core.values.units import TimeNs
 
 # ---- Selects the past fires that a backfill runs, by the job's definitions and records.
 
@@ -163,37 +164,66 @@ def backfill_progress(backfill: Backfill, state: JobState) -> BackfillProgress:
     return BackfillProgress(backfill.since) if progress is None or progress.since != backfill.since else progress
 
 
-def start_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Start the next fires of all backfills that can run now, and end those that are complete."""
+def check_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Enqueue the backfills that can start a run, and end those that are complete."""
     for name, backfill in list(scheduler.backfills.items()):
-        job = scheduler.jobs.get(name)
-        if job is None or backfill.since < job.created or name in scheduler.backlogs or not step.has_room(3):
+        if (job := _job_to_backfill(scheduler, name)) is None or not step.has_room(3):
             continue
-        if name in scheduler.hold.backfills:
-            # Runs of this backfill are still in flight on another cluster. Waiting keeps the fires in order, and their
-            # number within `parallel`.
-            continue
-        state = scheduler.state(name)
-        progress = old_progress = backfill_progress(backfill, state)
-        in_flight = sum(any(map(is_backfill_in_flight, run.executions.values())) for run in scheduler.runs.of_job(name))
+        progress = old_progress = backfill_progress(backfill, scheduler.state(name))
         if job.shadow:
             progress = replace(progress, stopped=True)
-        total = 0 if backfill.cancelled or progress.stopped else len(backfill.fires)
-        while progress.started < total and in_flight < backfill.parallel and _can_start(scheduler, step, job):
-            fire = backfill.fires[progress.started]
-            if name in scheduler.dependents and _waits_for_dependents(scheduler, name, backfill, fire):
-                break
-            group = scheduler.unused_run_id(name, now)
-            origin = TriggerOrigin(backfill.by, backfill.since)
-            decision = Decision(job, fire, Trigger.BACKFILL, group=group, env=schedule_env(job, fire), origin=origin)
-            apply_decision(scheduler, step, decision, now)
-            progress = replace(progress, started=progress.started + 1)
-            in_flight += 1
-        if progress.started >= total and not in_flight:
+        is_exhausted = backfill.cancelled or progress.stopped or progress.started >= len(backfill.fires)
+        if is_exhausted and not _count_in_flight(scheduler, name):
             progress = replace(progress, ended=now)
             del scheduler.backfills[name]
+        elif Ticket(name, Work.BACKFILL, name) not in scheduler.waiting and _next_fire(scheduler, job) is not None:
+            scheduler.enqueue(Ticket(name, Work.BACKFILL, name))
         if progress != old_progress:
             step.set_state(scheduler.states, name, replace(scheduler.state(name), backfill=progress))
+
+
+def start_backfill_run(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+    name = ticket.job
+    if (job := _job_to_backfill(scheduler, name)) is None or (fire := _next_fire(scheduler, job)) is None:
+        return True
+    if may_run:
+        backfill = scheduler.backfills[name]
+        group = scheduler.unused_run_id(name, scheduler.now)
+        origin = TriggerOrigin(backfill.by, backfill.since)
+        decision = Decision(job, fire, Trigger.BACKFILL, group=group, env=schedule_env(job, fire), origin=origin)
+        apply_decision(scheduler, step, decision, scheduler.now)
+        state = scheduler.state(name)
+        progress = backfill_progress(backfill, state)
+        step.set_state(scheduler.states, name, replace(state, backfill=replace(progress, started=progress.started + 1)))
+        scheduler.enqueue(ticket)
+    return may_run
+
+
+def _job_to_backfill(scheduler: SchedulerState, name: str) -> Job | None:
+    """Return the job if this leader can work on its backfill now."""
+    job = scheduler.jobs.get(name)
+    backfill = scheduler.backfills.get(name)
+    if job is None or backfill is None or backfill.since < job.created or name in scheduler.backlogs:
+        return None
+    # Waiting for the runs on another cluster keeps the fires in order, and their number within `parallel`.
+    return None if scheduler.hold.active or name in scheduler.hold.backfills else job
+
+
+def _next_fire(scheduler: SchedulerState, job: Job) -> TimeNs | None:
+    """Return the next fire of the job's backfill, if it can start now."""
+    name = job.name
+    backfill = scheduler.backfills[name]
+    progress = backfill_progress(backfill, scheduler.state(name))
+    if job.shadow or backfill.cancelled or progress.stopped or progress.started >= len(backfill.fires):
+        return None
+    if _count_in_flight(scheduler, name) >= backfill.parallel or not _can_start(scheduler, job):
+        return None
+    fire = backfill.fires[progress.started]
+    return None if name in scheduler.dependents and _waits_for_dependents(scheduler, name, backfill, fire) else fire
+
+
+def _count_in_flight(scheduler: SchedulerState, name: str) -> int:
+    return sum(any(map(is_backfill_in_flight, run.executions.values())) for run in scheduler.runs.of_job(name))
 
 
 def is_backfill_in_flight(execution: Execution) -> bool:
@@ -220,14 +250,10 @@ def _waits_for_dependents(scheduler: SchedulerState, name: str, backfill: Backfi
     return False
 
 
-def _can_start(scheduler: SchedulerState, step: Step, job: Job) -> bool:
+def _can_start(scheduler: SchedulerState, job: Job) -> bool:
     # The queue has just had its turn, so the runs of other jobs that remain in it can't use a slot that is still free.
     is_blocked = next_queued_run(scheduler, job) or find_blocker(scheduler, job, new=False)
-    if not step.has_room(3) or scheduler.is_paused or is_blocked:
-        return False
-    # Backfills come before due fires in a step. While fires are late, backfills pause every other second.
-    yields_to_fires = scheduler.load.is_behind and scheduler.now // SECOND % 2
-    if yields_to_fires or scheduler.load.busy.slows(job, scheduler.candidates):
+    if scheduler.is_paused or is_blocked:
         return False
     _, missing = find_nodes(scheduler, job)
     return missing is None or missing.reason is not Reason.NO_TARGET

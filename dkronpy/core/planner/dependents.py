@@ -2,14 +2,7 @@
 
 The changes go into a step, which is one commit of limited size."""
 
-import math
-import sys
-from collections import deque
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
-from functools import cached_property
-from itertools import takewhile
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -22,10 +15,8 @@ from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_re
 from dkronpy.core.planner.chains import find_side_parents
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.state.trigger_table import MAX_CHAINED_TRIGGERS, MIN_BURST_TRIGGERS
 from dkronpy.core.planner.step import Step
-from dkronpy.core.planner.timing.lanes import may_be_late
-from dkronpy.core.values.units import MILLISECOND, TimeNs
+from dkronpy.core.values.units import TimeNs
 
 
 def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
@@ -44,9 +35,6 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
 # The commit that ends a run also lists the dependent jobs to trigger, so a change of leader can't lose any. They start
 # in that step if it has room, or else in the next ones. A job that needs several parents collects their runs in
 # `JobState.met`.
-#
-# A trigger takes hundreds of times the memory of a name in that list. So while a parent has too many waiting triggers,
-# its further runs are *parked*: they trigger only the important jobs, which are listed first, and the others wait.
 
 
 def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -> None:
@@ -70,53 +58,26 @@ def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None
     """Start the dependent jobs of runs that have ended, while the step has room. A run waits until the edits of its
     dependent jobs are adopted, because a job whose parents change forgets which conditions were met."""
     for ended_runs in scheduler.ended_runs.values():
-        _start_dependents_of(scheduler, step, ended_runs, now)
-    for name, parked in list(scheduler.parked_runs.items()):
-        while parked and step.has_room(3) and not scheduler.triggers.is_flooded_by(name):
-            key, parked_at = parked[0]
-            run = scheduler.runs[key]
-            if _awaits_edits(scheduler, run):
-                break
-            _trigger_next(scheduler, step, run, len(run.dependents), parked_at)
-            if not run.dependents:
-                parked.popleft()
-        if not parked:
-            del scheduler.parked_runs[name]
-
-
-def _start_dependents_of(
-    scheduler: SchedulerState, step: Step, ended_runs: deque[tuple[str, int]], now: TimeNs
-) -> None:
-    postponed: list[tuple[str, int]] = []
-    while ended_runs and step.has_room(3):
-        run = scheduler.runs[ended_runs[0]]
-        count = len(run.dependents)
-        if run.job in scheduler.parked_runs or scheduler.triggers.is_flooded_by(run.job):
-            count = len([*takewhile(scheduler.names_important_job, run.dependents)])
-        if not count:
-            scheduler.parked_runs.setdefault(run.job, deque()).append((ended_runs.popleft(), now))
-        elif _awaits_edits(scheduler, run):
-            postponed.append(ended_runs.popleft())
-        else:
-            _trigger_next(scheduler, step, run, count, now)
+        postponed: list[tuple[str, int]] = []
+        while ended_runs and step.has_room(3):
+            run = scheduler.runs[ended_runs[0]]
+            if edited := [*filter(scheduler.has_unadopted_edit, run.dependents)]:
+                scheduler.await_backlog(edited[0])
+                postponed.append(ended_runs.popleft())
+                continue
+            _trigger_dependents(scheduler, step, run, now)
             if not run.dependents:
                 ended_runs.popleft()
-    ended_runs.extendleft(reversed(postponed))
+        ended_runs.extendleft(reversed(postponed))
 
 
-def _awaits_edits(scheduler: SchedulerState, run: Run) -> bool:
-    return any(map(scheduler.has_unadopted_edit, run.dependents))
-
-
-def _trigger_next(scheduler: SchedulerState, step: Step, run: Run, count: int, at: TimeNs) -> None:
-    """Trigger up to `count` of the run's remaining dependent jobs, while the step has room. Pauses and calendars judge
-    the triggers by the time `at`."""
+def _trigger_dependents(scheduler: SchedulerState, step: Step, run: Run, now: TimeNs) -> None:
     parent = as_parent_run(run, scheduler.known_job(run.job))
-    for name in run.dependents[:count]:
-        if not step.has_room(3):
-            break
+    while run.dependents and step.has_room(3):
+        name = run.dependents[0]
         run.dependents = run.dependents[1:]
-        trigger_dependent(scheduler, step, name, parent, at)
+        trigger_dependent(scheduler, step, name, parent, now)
+    scheduler.runs.waiting_dependents.put((run.job, run.group), run.job, len(run.dependents))
     step.put_run(run)
     if run.may_leave_store:
         remove_from_store(scheduler, step, run)
@@ -173,77 +134,3 @@ def runs_under_way(scheduler: SchedulerState, jobs: Collection[str]) -> Iterator
                 yield ParentRun(name, run.group, chain=run.first.chain)
         for group, chain in scheduler.triggers.chained.get(name, {}).items():
             yield ParentRun(name, group, chain=chain)
-
-
-# ---- Holds back the runs of parents whose dependent jobs can't keep up.
-#
-# One run can trigger hundreds of jobs, and each waiting trigger takes the leader's memory. So a parent may have to wait
-# even though its own nodes have room.
-
-PARENT_CATCHUP_INTERVAL_NS: Final = 500 * MILLISECOND
-"""A job with many dependents catches up at most one fire per interval, because each of its runs causes a burst."""
-
-
-@dataclass
-class ParentThrottle:
-    """Decides which parents have to wait. Use a new instance for each phase of a plan."""
-
-    scheduler: SchedulerState
-
-    def holds_fire(self, job: Job, *, can_wait: bool) -> bool:
-        """Return whether chains that have begun should go on before this job begins another."""
-        scheduler = self.scheduler
-        triggers = scheduler.triggers
-        if job.name not in scheduler.dependents:
-            return False
-        if may_be_late(job) and not scheduler.is_important(job):
-            is_ahead = scheduler.is_ahead_of_dependents(job.name) or (can_wait and triggers.has_many_chained)
-        elif triggers.burst.has_dependents_of(job.name):
-            is_ahead = self._is_flooding(job.name)
-        else:
-            return False
-        return is_ahead or not self._count_free_runs(job.name)
-
-    def count_backlog_runs(self, name: str) -> int:
-        """Return how many of the job's past fires or queued runs may start now. They are paced, but only held back
-        entirely when the triggers are at their limit, because the job's edits and new runs wait behind them."""
-        scheduler = self.scheduler
-        if name not in scheduler.dependents or self._holds_up_chain(name):
-            return sys.maxsize
-        if self._untriggered >= MAX_CHAINED_TRIGGERS or self._is_flooding(name):
-            return 0
-        return self._count_free_runs(name)
-
-    def _is_flooding(self, name: str) -> bool:
-        return name in self.scheduler.parked_runs or self.scheduler.triggers.is_flooded_by(name, self._untriggered)
-
-    def _holds_up_chain(self, name: str) -> bool:
-        """Return whether a chain may be waiting for the job's backlog. If an edit has reversed that chain, holding the
-        backlog back would block both jobs forever."""
-        scheduler = self.scheduler
-        return name in scheduler.triggers.chained or (scheduler.has_unadopted_edit(name) and name in self._next_steps)
-
-    def _count_free_runs(self, name: str) -> int:
-        """Return how many more runs the parent may start in the current interval."""
-        scheduler = self.scheduler
-        runs = (scheduler.runs[name, group] for group in scheduler.runs.in_flight.get(name, ()))
-        just_started = sum(scheduler.now - run.dispatched_at < PARENT_CATCHUP_INTERVAL_NS for run in runs)
-        return max(math.ceil(MIN_BURST_TRIGGERS / len(scheduler.dependents[name])) - just_started, 0)
-
-    @cached_property
-    def _untriggered(self) -> int:
-        """How many dependent jobs of ended runs have yet to be triggered."""
-        return sum(len(run.dependents) for run in self._ended_runs())
-
-    @cached_property
-    def _next_steps(self) -> set[str]:
-        """The names of the dependent jobs that have yet to be triggered."""
-        return {name for run in self._ended_runs() for name in run.dependents}
-
-    def _ended_runs(self) -> Iterator[Run]:
-        """Yield the runs that are about to trigger their dependents, including each job's oldest parked run."""
-        scheduler = self.scheduler
-        yield from (scheduler.runs[key] for keys in scheduler.ended_runs.values() for key in keys)
-        for parked in scheduler.parked_runs.values():
-            key, _ = parked[0]
-            yield scheduler.runs[key]

@@ -77,7 +77,7 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
         if away := [node for node in nodes if node not in matches.in_session]:
             return [], Blocker(Reason.NO_TARGET, absent_nodes=away)
     elif matches.has_choice:
-        nodes = matches.pick(scheduler.rng, scheduler.deprioritized_nodes(job.name) | scheduler.load.busy.nodes)
+        nodes = matches.pick(scheduler.rng, scheduler.deprioritized_nodes(job.name) | scheduler.load.busy_nodes)
     else:
         nodes = matches.pick(scheduler.rng)
     if not nodes:

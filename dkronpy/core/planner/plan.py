@@ -9,26 +9,26 @@ from msgspec.structs import replace
 from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted, Inventory, KillExecution
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner import results
+from dkronpy.core.planner.admission.load import HEARTBEAT_INTERVAL_NS, STALL_NS
 from dkronpy.core.planner.adoption import adopt_edits, purge_deleted_jobs
-from dkronpy.core.planner.backfills import start_backfills
+from dkronpy.core.planner.backfills import check_backfills
 from dkronpy.core.planner.counters import reset_counters
 from dkronpy.core.planner.dependents import start_dependents
-from dkronpy.core.planner.due.attempts import killed_before_start, resend_dispatches, start_retries
-from dkronpy.core.planner.due.fires import start_due_fires
+from dkronpy.core.planner.due.attempts import enqueue_due_retries, killed_before_start, resend_dispatches
 from dkronpy.core.planner.external_runs import apply_reports, check_external_runs
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.queued import skip_queued_run, start_queued
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.state.load import HEARTBEAT_INTERVAL_NS, STALL_NS, Bottleneck
 from dkronpy.core.planner.step import MAX_STEP_BYTES, Step, max_step_bytes
 from dkronpy.core.planner.trials import plan_trials
-from dkronpy.core.planner.triggers import cancel_trigger, count_imported, start_burst, start_triggers
-from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.core.planner.triggers import cancel_trigger, count_imported, enqueue_due_triggers
+from dkronpy.core.planner.turns import take_turns
+from dkronpy.core.values.units import TimeNs
 
 MAX_SMALL_RUN_BYTES = MAX_STEP_BYTES // 4
 """After a full step, the next only handles runs up to this size, so that a run on many nodes can't starve others."""
 RESERVED_CHANGES = 4
-"""Changes that only due fires may use. Other decisions sometimes change more records than the room they ask for."""
+"""Changes that only the fair queue may use. Other phases sometimes change more records than they ask room for."""
 
 
 def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | None:
@@ -50,8 +50,6 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     # Runs end before others start: that frees their slots, and a run that is over must not count as an overlap.
     # Dependent jobs become triggers here, which can then start in the same step.
     apply_reports(scheduler, step, now)
-    if scheduler.last_step_was_full:
-        _run_late_phase(scheduler, step, now)
     results.apply_results(scheduler, step, now)
     start_dependents(scheduler, step, now)
     results.remove_archived_runs(scheduler, step)
@@ -61,25 +59,27 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     # Imported runs, backfills and due fires wait for edits to be adopted, so this order saves them a step.
     adopt_edits(scheduler, step, now)
     count_imported(scheduler, step)
-    start_triggers(scheduler, step, now)
     # Kills come before retries and the queue, so that a waiting run is cancelled instead of started and then killed.
     _apply_kills(scheduler, step, now)
     _reset_counters(scheduler, step)
-    start_retries(scheduler, step, now)
     resend_dispatches(scheduler, step, now)
     # Queued runs get free slots before backfills and new fires do.
     start_queued(scheduler, step, now)
     scheduler.hold.plan(step, now)
-    if not scheduler.hold.active:
-        start_backfills(scheduler, step, now)
+    check_backfills(scheduler, step, now)
     # The observer (the alerts) runs late, so that it sees the final job states and takes no room from runs.
-    _plan_alerts(scheduler, step, now)
+    scheduler.observer.plan(step, now)
     scheduler.node_limits.write(step)
     scheduler.roster.write(step)
     small_runs_only = scheduler.last_step_was_full
     scheduler.last_step_was_full = not small_runs_only and not step.has_room(4)
-    # Due fires and the burst of triggers come last, so they can fill the step without starving the rest.
-    _start_due_runs(scheduler, step, now, max_changes)
+    # Work that is due comes last, so it can fill the step without starving the rest.
+    step.max_changes = max_changes
+    step.max_bytes = max_step_bytes(max_changes)
+    enqueue_due_triggers(scheduler, now)
+    enqueue_due_retries(scheduler, now)
+    take_turns(scheduler, step)
+    scheduler.triggers.note_progress(now)
     scheduler.hold.finish(step)  # This is last, because it must see every changed job state.
     is_heartbeat_due = scheduler.load.held_by and now - scheduler.last_step_at >= HEARTBEAT_INTERVAL_NS
     if step.is_empty and not is_heartbeat_due:
@@ -90,47 +90,16 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     step.cursor = scheduler.cursor = replace(
         step.cursor or scheduler.cursor,
         commit=scheduler.cursor.commit + 1,
-        burst_periods=scheduler.triggers.burst.periods,
+        burst_periods=scheduler.triggers.burst_periods,
     )
     return step
 
 
-def _run_late_phase(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Let the late phases take turns at going first, because the early ones could fill every step for hours."""
-    phases = (start_triggers, _apply_kills, start_retries, resend_dispatches, start_queued, _plan_alerts)
-    scheduler.late_phase_turns += 1
-    phases[scheduler.late_phase_turns % len(phases)](scheduler, step, now)
-
-
-def _plan_alerts(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    scheduler.observer.plan(step, now)
-
-
-def _start_due_runs(scheduler: SchedulerState, step: Step, now: TimeNs, max_changes: int) -> None:
-    """Decide due fires, for which `_begin_step` has kept a share free, and the burst of triggers. Whichever comes
-    first takes the room on busy nodes, so the order changes every second."""
-    if now // SECOND % 2:
-        start_burst(scheduler, step, now)
-    step.max_changes = max_changes
-    step.max_bytes = max_step_bytes(max_changes)
-    fires_held_by = start_due_fires(scheduler, step, now)
-    burst_held_by = start_burst(scheduler, step, now)
-    has_due_fires = scheduler.timeline.is_due(now)
-    has_burst = scheduler.triggers.burst.size > 0
-    held_by = fires_held_by if has_due_fires else burst_held_by
-    if has_burst and burst_held_by is None:  # The step is full, and the next one can go on at once.
-        held_by = None
-    retry_lines = scheduler.due_retries.lines()
-    if retry_lines and not (has_due_fires or has_burst) and all(map(scheduler.must_retries_wait, retry_lines)):
-        held_by = scheduler.load.busy.bottleneck or Bottleneck.NODES
-    scheduler.load.finish_step(has_leftovers=has_due_fires or has_burst or bool(retry_lines), held_by=held_by)
-
-
 def _begin_step(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step:
-    """Return a step whose limits keep a share free for due fires. Neither a flood of results nor a backlog may delay
-    those. But a cluster that is behind keeps less free, because a run takes more room to finish than to start."""
+    """Return a step whose limits keep a share free for the fair queue, so that a flood of results can't delay
+    urgent runs. A cluster that is behind keeps less free: a run takes more room to finish than to start."""
     max_bytes = max_step_bytes(max_changes)
-    if not scheduler.timeline.is_due(now):
+    if not (scheduler.waiting.has_flows or scheduler.timeline.is_due(now)):
         return Step(max_changes - RESERVED_CHANGES, max_bytes)
     parts = 8 if scheduler.load.is_behind else 2
     changes = min(max_changes * (parts - 1) // parts, max_changes - RESERVED_CHANGES)

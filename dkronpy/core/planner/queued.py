@@ -17,13 +17,14 @@ from dkronpy.core.model.runs.execution import (
     Trigger,
 )
 from dkronpy.core.planner import missing_nodes
-from dkronpy.core.planner.dependents import ParentThrottle
+from dkronpy.core.planner.admission.control import Verdict
+from dkronpy.core.planner.admission.fair_queue import Ticket, Work
+from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.planner.external_runs import mark_unreported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.results import count_missed, replace_execution
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import ALREADY_SUCCEEDED, find_blocker, has_already_succeeded, launch_run
-from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs
@@ -32,20 +33,12 @@ FORCE_KILL_BY_POLICY = {Concurrency.CANCEL_OTHER: False, Concurrency.REPLACE: Tr
 """The policies by which a new run kills the runs in flight. True means without a grace period."""
 NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 """Policies by which a new run replaces a queued one."""
-MAX_RELEASED_JOBS = 128
-"""How many of the jobs that wait for room on a node are tried in one step."""
-_DEPENDENTS_LINE = "its dependents"
-"""Takes the place of a node's name for throttled parents, so that they hold up no other job of their node."""
 _BUSY_NODES = Blocker(Reason.NO_TARGET, Obstacle(behind=Bottleneck.NODES))
 
 
 def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Start the queued runs that can start, in priority order, while the step has room."""
     queue = scheduler.queue
-    if queue.throttled and not scheduler.is_paused:
-        scheduler.load.note_throttled()
-    for node in [*filter(scheduler.load.accepts_queued_runs, queue.throttled)]:
-        queue.release_throttled(node, MAX_RELEASED_JOBS)
     if queue.changed:
         _skip_runs_of_disabled_jobs(scheduler, step, now)
         # This can't wait for the end of a pause, because a new job of the same name may be triggered before that.
@@ -59,17 +52,37 @@ def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if not step.has_room(2):
             return
         job = _drop_obsolete(scheduler, step, name, now)
-        if job is not None and name not in scheduler.backlogs:
+        if name in scheduler.backlogs:
+            scheduler.await_backlog(name)
+        elif job is not None:
             _line_up(scheduler, job, now)
     queue.open_lines()
-    parents = ParentThrottle(scheduler)
     while step.has_room(2) and (name := queue.next_in_line()) is not None:
         job = scheduler.jobs[name]
-        may_go_on = name not in scheduler.backlogs and _start_oldest(scheduler, step, parents, job, now)
+        may_go_on = name not in scheduler.backlogs and _start_oldest(scheduler, step, job, now)
         if may_go_on and name in queue.by_job:
             _line_up(scheduler, job, now)
     # If the step is full, some runs may not have been tried, so the next plan must look again.
     queue.changed = not step.has_room(2)
+
+
+def start_queued_run(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+    """Start the job's oldest queued run, which only had to wait for room in the cluster."""
+    name = ticket.job
+    if name not in scheduler.queue.by_job:
+        return True
+    deadlines = scheduler.queue.deadlines
+    if not may_run or (deadlines and deadlines[0][0] <= scheduler.now):  # The step had no room to end expired runs.
+        return False
+    scheduler.queue.check_again(name)
+    if scheduler.is_paused or name in scheduler.backlogs:
+        return True
+    job = _drop_obsolete(scheduler, step, name, scheduler.now)
+    if job is not None and not job.concurrency_groups:
+        may_go_on = step.has_room(2) and _start_oldest(scheduler, step, job, scheduler.now, has_turn=True)
+        if may_go_on and name in scheduler.queue.by_job:
+            scheduler.enqueue(ticket)
+    return True
 
 
 def _line_up(scheduler: SchedulerState, job: Job, now: TimeNs) -> None:
@@ -141,12 +154,14 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[i
     return give_up_waiting(fires[0], job, missing, now)
 
 
-def _start_oldest(scheduler: SchedulerState, step: Step, parents: ParentThrottle, job: Job, now: TimeNs) -> bool:
+def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs, *, has_turn: bool = False) -> bool:
     """Start the job's oldest queued run if possible. Return whether it is worth trying the job again."""
     placeholder = missing_nodes.next_queued_run(scheduler, job)
     if placeholder is None:
         return False
     if placeholder.key in scheduler.kills:  # This step had no room to cancel it.
+        return False
+    if is_stopped_by_disabling(scheduler, job, placeholder):  # The job was disabled earlier in this step.
         return False
     if has_already_succeeded(scheduler, placeholder):
         skip_queued_run(scheduler, step, placeholder, ALREADY_SUCCEEDED, now)
@@ -157,18 +172,16 @@ def _start_oldest(scheduler: SchedulerState, step: Step, parents: ParentThrottle
         return False
     nodes, missing = find_nodes(scheduler, job, placeholder)
     if missing is None:
-        busy_node = _find_busy_node(scheduler, job, nodes) if parents.count_backlog_runs(job.name) else _DEPENDENTS_LINE
-        if busy_node is not None:
+        if not has_turn and _needs_turn(scheduler, job):
             if placeholder.reason == Reason.NO_TARGET:
                 _keep_waiting(scheduler, step, placeholder, _BUSY_NODES, placeholder.not_before)
-            scheduler.queue.throttle(job, busy_node, now)
+            scheduler.queue.set_aside(job.name)
+            scheduler.enqueue(Ticket(job.name, Work.QUEUED_RUN, job.name))
             return False
         scheduler.runs.dequeue(placeholder)
         scheduler.queue.note_turn(job.name)
         absent = missing_nodes.find_absent_nodes(scheduler, job, placeholder, nodes)
         launch_run(scheduler, step, job, placeholder, nodes, absent)
-        for node in nodes:
-            scheduler.load.note_dequeued(node)
         return True
     if missing.reason is not Reason.NO_TARGET:
         skip_queued_run(scheduler, step, placeholder, missing, now)
@@ -193,11 +206,9 @@ def _keep_waiting(scheduler: SchedulerState, step: Step, run: Execution, blocker
         replace_execution(scheduler, step, waiting)
 
 
-def _find_busy_node(scheduler: SchedulerState, job: Job, nodes: Sequence[str]) -> str | None:
-    """Return a node for which the job's queued run has to wait. Otherwise a node that returns after an outage would get
-    its whole backlog at once, and urgent runs would start behind it. Concurrency groups set a pace of their own."""
-    node = next((node for node in nodes if not scheduler.load.accepts_queued_runs(node)), None)
-    return None if node is None or job.concurrency_groups or scheduler.is_urgent(job) else node
+def _needs_turn(scheduler: SchedulerState, job: Job) -> bool:
+    """Return whether the job's queued run has to pass the fair queue. Concurrency groups limit their runs anyway."""
+    return not job.concurrency_groups and (scheduler.load.since > 0 or scheduler.admit(job) is not Verdict.ADMITTED)
 
 
 def _kill_in_flight(scheduler: SchedulerState, job: Job) -> None:
@@ -249,7 +260,8 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
         _finish_queued_run(scheduler, step, missed)
         return
     # A node has appeared in time, so the run only waits for other runs.
-    blocker = _BUSY_NODES if could_start and scheduler.load.is_throttling(now) else Blocker(Reason.OVERLAP)
+    has_ticket = Ticket(job.name, Work.QUEUED_RUN, job.name) in scheduler.waiting
+    blocker = _BUSY_NODES if could_start and has_ticket else Blocker(Reason.OVERLAP)
     replace_execution(scheduler, step, blocker.apply_to(run, ExecutionState.QUEUED))
     scheduler.queue.check_again(job.name)
 

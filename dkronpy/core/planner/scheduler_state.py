@@ -7,6 +7,7 @@ are keyed by (job, group), where the group is the run's id within the job."""
 import functools
 import heapq
 import random
+import sys
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from operator import itemgetter
@@ -19,6 +20,10 @@ from dkronpy.core.model.records import Backfill, ImportedRuns, TriggerRecord
 from dkronpy.core.model.runs.execution import DEFAULT_EPHEMERAL_RETENTION_NS, Execution, ExecutionState
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS
+from dkronpy.core.planner.admission.control import AdmissionControl, Verdict
+from dkronpy.core.planner.admission.fair_queue import FairQueue, Flow, Rank, Ticket, Work
+from dkronpy.core.planner.admission.load import Bottleneck, Load
+from dkronpy.core.planner.admission.shares import destination_of
 from dkronpy.core.planner.counters import DigestPosition
 from dkronpy.core.planner.hooks import PlanObserver, SchedulingHold
 from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
@@ -26,14 +31,12 @@ from dkronpy.core.planner.placement.roster import NodeRoster
 from dkronpy.core.planner.placement.start_failures import StartFailures
 from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.state.due_retries import DueRetries, RetryLine
-from dkronpy.core.planner.state.load import POLL_INTERVAL_NS, Load
+from dkronpy.core.planner.state.definitions import JobDefinitions
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, TriggerTable
+from dkronpy.core.planner.state.trigger_table import TriggerTable
 from dkronpy.core.planner.step import Inbox
-from dkronpy.core.planner.timing.definitions import JobDefinitions
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.preparation import PreparedTimeline
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
@@ -94,9 +97,10 @@ class SchedulerState(JobDefinitions):
         self.start_failures = StartFailures()
         self.queue = RunQueue(snapshot.group_limits)
         self.runs = RunTable(self.queue)
-        self.due_retries = DueRetries()
-        self.load = Load(self.inbox, self.runs, self.jobs)
-        self.triggers = TriggerTable(snapshot.cursor.burst_periods)
+        self.waiting = FairQueue()
+        self.load = Load(self.inbox, self.runs.execution)
+        self.admission = AdmissionControl(self.load, self.runs.destinations, self.runs.waiting_dependents)
+        self.triggers = TriggerTable(snapshot.cursor.burst_periods, self.runs.waiting_dependents)
         self.imported_runs: dict[str, ImportedRuns] = dict(snapshot.imported)
         """Runs of another system that are to be counted, by job."""
         self.reports: dict[tuple[str, str], HostReport] = dict(snapshot.reports)
@@ -114,8 +118,6 @@ class SchedulerState(JobDefinitions):
         """Backfills that have not ended, by job."""
         self.ended_runs = {True: deque[tuple[str, int]](), False: deque[tuple[str, int]]()}
         """Finished runs whose dependent jobs have yet to be triggered, by whether any of those is important."""
-        self.parked_runs: dict[str, deque[tuple[tuple[str, int], TimeNs]]] = {}
-        """The ended runs of each job that has too many waiting triggers, with the time at which each was parked."""
         self.unarchived: list[Execution] = []
         """Results that the previous leader may not have written to the history."""
         self.digest_positions: dict[str, DigestPosition] = {}
@@ -130,18 +132,22 @@ class SchedulerState(JobDefinitions):
         """Like `purging`, for ephemeral jobs whose results can still be read, oldest first."""
         self.ephemeral_retention: DurationNs = DEFAULT_EPHEMERAL_RETENTION_NS
         """How long they can be read. The leader takes this from its settings."""
-        self.has_held_backlog = False
-        """Whether a job's past fires had to wait for its dependent jobs in the last plan."""
         self.last_step_at = now
         self.last_step_was_full = False
-        self.late_phase_turns = 0
-        """How often a late phase of the plan has gone first. This decides which one is next."""
         self.loading = self._load(snapshot, prepared or PreparedTimeline(), now)
         """Each iteration loads a run or a few jobs, so that the caller can let other tasks run in between."""
         if not load_incrementally:
             deque(self.loading, maxlen=0)
 
     def _load(self, snapshot: SchedulerSnapshot, prepared: PreparedTimeline, now: TimeNs) -> Iterator[None]:
+        self.jobs.update(snapshot.jobs)
+        for name, edits in snapshot.edits.items():
+            self.jobs.pop(name, None)
+            if old := next((edit.job for edit in edits if edit.since == self.state(name).adopted), None):
+                self.jobs[name] = old
+            yield
+        prepared.invalidate(snapshot.edits)
+        yield from self.load_adopted(prepared)
         by_run: dict[tuple[str, int], list[Execution]] = {}
         for execution in snapshot.executions:
             by_run.setdefault((execution.job, execution.group), []).append(execution)
@@ -152,15 +158,10 @@ class SchedulerState(JobDefinitions):
             self.add_run(run)
             self.unarchived.extend(execution for execution in executions if execution.state.is_final)
             yield
-        self.jobs.update(snapshot.jobs)
-        for name, edits in snapshot.edits.items():
-            self.jobs.pop(name, None)
-            if old := next((edit.job for edit in edits if edit.since == self.state(name).adopted), None):
-                self.jobs[name] = old
-            yield
-        prepared.invalidate(snapshot.edits)
-        yield from self.load_adopted(prepared)
         yield from self.create_sweep(now - SWEEP_THRESHOLD_NS)
+        for name in self.backlogs:
+            self.enqueue(Ticket(name, Work.BACKLOG, "downtime"))
+            yield
         for name, edits in snapshot.edits.items():
             for edit in edits:
                 self.add_edit(name, edit)
@@ -181,23 +182,41 @@ class SchedulerState(JobDefinitions):
             self.plan_purge(name, state)
             yield
 
+    # ---- The fair queue.
+
+    def enqueue(self, ticket: Ticket | None) -> None:
+        """Add the ticket to the fair queue, unless it is there."""
+        if ticket is not None and ticket not in self.waiting:
+            self.waiting.push(self.flow_of(ticket), ticket, self.now)
+
+    def flow_of(self, ticket: Ticket) -> Flow:
+        """Jobs for other nodes have their own flows, so that they don't wait for a slow node."""
+        job = self.known_job(ticket.job)
+        if job is None:
+            return Flow(Rank(True, 0), ticket.work, None)
+        rank = Rank(True, sys.maxsize) if ticket.work is Work.BACKFILL else self.rank(job)
+        nodes = ticket.source[3] if ticket.work is Work.RETRY else (*job.tags.items(), job.every_node)
+        return Flow(rank, ticket.work, nodes)
+
+    def admit(self, job: Job, borrowed: Rank | None = None) -> Verdict | Bottleneck:
+        return self.admission.admit(job, self.candidates, self.rank(job), borrowed)
+
+    def await_backlog(self, name: str) -> None:
+        """Let the job's backlog overtake others, because further work waits for it."""
+        if name in self.backlogs:
+            self.enqueue(Ticket(name, Work.BACKLOG, "awaited"))
+
     # ---- Requests from users.
 
     def add_trigger(self, name: str, group: int, record: TriggerRecord) -> None:
         if self.triggers.get(name, group) is not None:
             return
         self.triggers.add(name, group, record)
-        # If the job was deleted, its trigger must not stay in the store until it is due.
-        check_at = record.at if name in self.jobs else min(record.at, self.now)
-        if record.is_planned and (check_at > self.now or self.has_many_triggers(name)):
-            self.triggers.postpone(name, group, check_at)
+        if record.is_planned:
+            # If the job was deleted, its trigger must not stay in the store until it is due.
+            self.triggers.postpone(name, group, record.at if name in self.jobs else min(record.at, self.now))
         else:
-            self.triggers.ready.append((name, group))
-
-    def has_many_triggers(self, name: str) -> bool:
-        """Return whether further delayed triggers of the job belong in the burst. Its queued runs count too, because
-        the queue of a job whose node is absent would overflow."""
-        return len(self.triggers.ready) + len(self.queue.by_job.get(name, ())) >= MIN_BURST_TRIGGERS
+            self.enqueue(self.triggers.line_up(name, group))
 
     def set_backfill(self, name: str, backfill: Backfill | None) -> None:
         """Begin, change or drop a job's backfill. A backfill that has ended does not begin again."""
@@ -217,36 +236,21 @@ class SchedulerState(JobDefinitions):
         """Return when there may be something to plan, or None if only a new input can change that."""
         inbox = self.inbox
         has_events = inbox.ended or inbox.lost or inbox.archived or inbox.resend or inbox.cleared or inbox.purged
-        # Requests may be waiting for an upcoming edit, whose time is included below.
-        has_requests = (self.triggers.ready or self.new_kills or self.new_reports) and not self.upcoming_edits
-        has_turns = self.load.has_backlog_turns and not self.has_held_backlog
-        may_adopt = (self.edited or self.preferred_backlogs) and (self.newly_edited or has_turns)
-        must_backlogs_wait = self.load.busy or self.has_held_backlog
-        may_catch_up = may_adopt or ((self.backlogs or self.cursor.sweeps) and not must_backlogs_wait)
-        # Requests and dependent jobs may also be waiting for a backlog, which the leader then polls for.
-        may_start = (has_requests or any(self.ended_runs.values())) and not (self.backlogs and must_backlogs_wait)
-        may_retry = not all(map(self.must_retries_wait, self.due_retries.lines()))
-        has_leftovers = may_catch_up or may_retry or self.node_limits.unwritten or self.roster.unwritten
+        # Requests and dependent jobs may be waiting for an edit or a backlog, whose time is included below.
+        has_requests = (self.new_kills or self.new_reports) and not self.upcoming_edits
+        may_start = (has_requests or any(self.ended_runs.values())) and not self.backlogs
+        may_adopt = self.newly_edited or (self.cursor.sweeps and not self.backlogs)
+        has_leftovers = may_adopt or self.node_limits.unwritten or self.roster.unwritten
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
-        times = [*map(self.next_edit_time, self.upcoming_edits)]
-        if (observer_time := self.observer.wake_at(now)) is not None:
-            times.append(observer_time)
+        times = [self.waiting.wake_at(now), self.observer.wake_at(now), self.triggers.next_check, self.next_fire_at]
+        times += map(self.next_edit_time, self.upcoming_edits)
         timers = (self.runs.retries, self.external_run_checks, self.queue.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
-        if (check := self.triggers.next_check) is not None:
-            times.append(check)
-        if self.triggers.burst.size:
-            times.append(self.load.next_look)
-        has_held_work = self.queue.throttled or self.due_retries or self.backlogs or self.parked_runs
-        if has_held_work or (self.backfills and self.load.busy):
-            times.append(now + POLL_INTERVAL_NS)
         if inbox.started:
             times.append(next(iter(inbox.started.values())).at + inbox.start_report_delay)
-        if (fire := self.next_fire_at) is not None:
-            times.append(fire)
-        return min(times, default=None)
+        return min((time for time in times if time is not None), default=None)
 
     @property
     def next_fire_at(self) -> TimeNs | None:
@@ -287,35 +291,19 @@ class SchedulerState(JobDefinitions):
     # ---- Runs.
 
     def add_run(self, run: Run) -> None:
-        self.runs.add_run(run)
+        job = self.known_job(run.job)
+        self.runs.add_run(run, run.job if job is None else destination_of(job), len(self.dependents.get(run.job, ())))
         if run.external:
             check_at = self.now + EXTERNAL_RUN_RETENTION_NS
             self.external_run_checks.append((check_at, run.job, run.group, run.first.reported))
 
     def add_ended_run(self, run: Run) -> None:
         """Note that the run's dependent jobs have to be triggered."""
+        self.runs.waiting_dependents.put((run.job, run.group), run.job, len(run.dependents))
         self.ended_runs[any(map(self.names_important_job, run.dependents))].append((run.job, run.group))
 
     def names_important_job(self, name: str) -> bool:
         return (job := self.jobs.get(name)) is not None and self.is_important(job)
-
-    def is_ahead_of_dependents(self, name: str) -> bool:
-        """Return whether further runs of the job should wait, because the dependent jobs of earlier runs have yet to
-        start. While the leader can't even make the triggers fast enough, that goes for all parents."""
-        if name not in self.dependents:
-            return False
-        is_leader_behind = self.triggers.has_many_chained and bool(self.ended_runs[False])
-        return is_leader_behind or self.triggers.burst.has_dependents_of(name)
-
-    def is_congested(self, line: RetryLine) -> bool:
-        """Return whether a retry from this line would add to a backlog. Retries for an absent node never do, and they
-        must count as dispatched, so that they are given up if the node doesn't return."""
-        congestion = self.load.swamped if line.is_important else self.load.busy
-        return line.node in self.spools and congestion.slows_node(line.node)
-
-    def must_retries_wait(self, line: RetryLine) -> bool:
-        """Return whether the line has to wait. It gets some turns despite congestion, or fires could starve it."""
-        return self.is_congested(line) and not self.load.has_backlog_turns
 
     def unused_run_id(self, job: str, group: int) -> int:
         """Return `group`, or the next number that no run or trigger of the job has."""

@@ -108,6 +108,8 @@ class Decision(msgspec.Struct, frozen=True):
 MAX_STEP_BYTES: Final = 60_000
 """A step with this many bytes takes no further decision. One decision adds at most a large run, the states of its job
 and its dependents, and a few small records. So every step fits into the 350 kB that every store accepts."""
+MAX_TICKETS_PER_STEP: Final = 5000
+"""Work on the fair queue may change no record, but planning blocks the event loop."""
 _BYTES_PER_CHANGE: Final = 1000
 """A store that accepts more changes than others also accepts this many more bytes for each."""
 _KEY_BYTES: Final = 150

@@ -3,7 +3,6 @@
 All changes go into a step, which is one commit of limited size."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -15,16 +14,15 @@ from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import ImportedRuns, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, Trigger
+from dkronpy.core.planner.admission.fair_queue import Ticket
 from dkronpy.core.planner.counters import DigestPosition, count_execution
-from dkronpy.core.planner.missing_nodes import next_queued_run
+from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes, next_queued_run
 from dkronpy.core.planner.placement.chain_variables import describe_missing_data
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision
-from dkronpy.core.planner.state.load import Bottleneck
-from dkronpy.core.planner.state.trigger_table import MIN_BURST_TRIGGERS, Line, LineKind
-from dkronpy.core.planner.step import Decision, Step
+from dkronpy.core.planner.state.trigger_table import TriggerLine
+from dkronpy.core.planner.step import MAX_TICKETS_PER_STEP, Decision, Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
-from dkronpy.core.planner.timing.lanes import may_be_late
 from dkronpy.core.values.units import TimeNs
 
 # ---- Carries out triggers when they are due, or cancels them.
@@ -32,128 +30,60 @@ from dkronpy.core.values.units import TimeNs
 # A trigger for now is due as soon as the leader sees it. One for a later time waits, and then has to meet the same
 # conditions as a scheduled run: pause, calendars, whether the job is enabled, and how late it may be.
 #
-# If many triggers are due at once, they form a burst, which only starts as fast as the cluster handles it. Waiting in
-# the burst doesn't make a run too late: somebody has asked for each one, and no later run makes up for it. Many
-# triggers of dependent jobs form a burst too. Their parents then wait for them, or the burst would grow without end.
-
-MAX_SORTED_TRIGGERS_PER_STEP: Final = 5000
+# Waiting for its turn doesn't make a run too late: somebody has asked for it, and no later run makes up for it.
 
 
-def start_triggers(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Carry out the triggers that are due and not part of a burst, while the step has room."""
+def enqueue_due_triggers(scheduler: SchedulerState, now: TimeNs) -> None:
+    """Give the delayed triggers a ticket whose time has come."""
     triggers = scheduler.triggers
-    for name, group in islice(triggers.take_due(now), MAX_SORTED_TRIGGERS_PER_STEP):
-        if _delayed_joins_burst(scheduler, name):
-            _add_to_burst(scheduler, name, LineKind.DELAYED, (name, group))
-        else:
-            triggers.ready.append((name, group))
-    postponed: list[tuple[str, int]] = []
-    while triggers.ready:
-        trigger = triggers.ready.popleft()
-        if (line := _find_line(scheduler, *trigger)) is not None:
-            _add_to_burst(scheduler, *line, trigger)
-        elif not step.has_room(2):
-            postponed.append(trigger)
-            break
-        elif not _carry_out(scheduler, step, *trigger, now):
-            postponed.append(trigger)
-    triggers.ready.extendleft(reversed(postponed))
+    for name, group in islice(triggers.take_due(now), MAX_TICKETS_PER_STEP):
+        scheduler.enqueue(triggers.line_up(name, group))
+    triggers.note_progress(now)
 
 
-def _delayed_joins_burst(scheduler: SchedulerState, name: str) -> bool:
-    """Return whether a delayed trigger that is due has to wait for its turn. A steady stream of them never crowds a
-    step, but shows in the load."""
-    burst = scheduler.triggers.burst
-    if (name, LineKind.DELAYED) in burst.lines or scheduler.has_many_triggers(name):
-        return True
+def start_trigger(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+    """Carry out the oldest trigger of the ticket's line."""
+    now = scheduler.now
+    name = ticket.job
+    line = scheduler.triggers.lines[name][ticket.source]
+    group = line.groups[0]
     job = scheduler.jobs.get(name)
-    congestion = scheduler.load.busy if burst.size >= MIN_BURST_TRIGGERS else scheduler.load.swamped
-    return job is not None and congestion.affects(job, scheduler.candidates) and not scheduler.is_important(job)
-
-
-def _find_line(scheduler: SchedulerState, name: str, group: int) -> tuple[str, LineKind] | None:
-    """Return the line in which a ready trigger has to wait for its turn, if it is one of too many."""
-    job = scheduler.jobs.get(name)
-    record = scheduler.triggers.get(name, group)
-    if job is None or record is None or record.is_planned or record.rerun_of:
-        return None
-    lines = scheduler.triggers.burst.lines
-    if record.parents:
-        # A job that needs several parents always uses the line of the first, so its runs keep their order.
-        line = record.parents[0].job, LineKind.DEPENDENTS
-        is_one_of_many = line in lines or scheduler.triggers.has_many_chained
-    else:
-        line = name, LineKind.IMMEDIATE
-        unfinished = len(scheduler.runs.in_flight.get(name, ())) + len(scheduler.queue.by_job.get(name, ()))
-        is_one_of_many = line in lines or unfinished >= MIN_BURST_TRIGGERS
-    if not is_one_of_many and not scheduler.load.swamped.slows(job, scheduler.candidates):
-        return None
-    # An important job only ever waits behind its own triggers.
-    return line if (is_one_of_many and not record.parents) or not scheduler.is_important(job) else None
-
-
-def _add_to_burst(scheduler: SchedulerState, name: str, kind: LineKind, trigger: tuple[str, int]) -> None:
-    scheduler.triggers.burst.add(name, kind, trigger, is_important=scheduler.names_important_job(trigger[0]))
-
-
-def start_burst(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
-    """Carry out triggers of the burst while the step has room. If the others have to wait, return what for."""
-    burst = scheduler.triggers.burst
-    if not burst.size:
-        if not scheduler.triggers.ready:  # A new leader puts the burst's oldest triggers in `ready`.
-            burst.periods = ()
-        return None
-
-    def take_oldest(line: Line) -> bool:
-        if _must_wait(scheduler, line, now) or not _carry_out(scheduler, step, *line.triggers[0], now):
-            return False
-        if line.name not in scheduler.queue.by_job:
-            line.node_deadline = 0
-        return True
-
-    burst.note_progress(now)
-    burst.serve(take_oldest, partial(step.has_room, 3))
-    return (scheduler.load.busy.bottleneck or Bottleneck.NODES) if step.has_room(3) else None
-
-
-def _must_wait(scheduler: SchedulerState, line: Line, now: TimeNs) -> bool:
-    """Return whether the line's oldest trigger would start a run for which the cluster has no room."""
-    name, group = line.triggers[0]
-    job = scheduler.jobs.get(name)
-    record = scheduler.triggers.get(name, group)
-    is_delayed = line.kind is LineKind.DELAYED
-    if job is None or record is None or (is_delayed and (record.at > now or not may_be_late(job))):
-        return False
-    if line.kind is LineKind.DEPENDENTS and line.name not in job.parents:
-        return False  # An edit may have reversed the chain, and then each job would wait for the other.
-    queued = None if line.kind is LineKind.DEPENDENTS else next_queued_run(scheduler, job)
-    if queued is not None and queued.reason == Reason.NO_TARGET:
-        # The line waits only as long as its first run. Otherwise, each run would wait anew for a node that is gone.
-        line.node_deadline = line.node_deadline or queued.not_before
-        lacks_room = now < line.node_deadline
-    elif line.is_important and scheduler.triggers.burst.important_size <= MIN_BURST_TRIGGERS:
-        lacks_room = False
-    elif scheduler.is_ahead_of_dependents(name):
-        lacks_room = True
-    elif is_delayed:
-        lacks_room = scheduler.load.busy.affects(job, scheduler.candidates)
-    else:  # A run that is wanted now doesn't wait for other runs to end, which could take hours.
-        lacks_room = scheduler.load.busy.slows(job, scheduler.candidates)
-    return lacks_room and _skip_reason(scheduler, job, record, now) is None
-
-
-def _carry_out(scheduler: SchedulerState, step: Step, name: str, group: int, now: TimeNs) -> bool:
-    """Handle a trigger that has left its queue. Return False if it has to wait for an edit of its job."""
-    record = scheduler.triggers.get(name, group)
-    if record is None:
-        return True  # The trigger was cancelled.
-    if scheduler.awaits_edit(name, record.at):
-        return False
-    if record.is_planned and record.at > now and name in scheduler.jobs:
+    if (record := scheduler.triggers.get(name, group)) is None:
+        pass  # It was cancelled.
+    elif scheduler.awaits_edit(name, record.at):
+        scheduler.await_backlog(name)
+        return True  # The adoption enqueues the ticket again.
+    elif job is not None and record.is_planned and record.at > now:
         scheduler.triggers.postpone(name, group, record.at)
+    elif job is not None and _must_wait(scheduler, job, line, record, may_run=may_run):
+        return False
     else:
         _consume_trigger(scheduler, step, name, group, now, scheduler.kills.get((name, group, 0, "")))
+    scheduler.enqueue(scheduler.triggers.advance(line))
     return True
+
+
+def _must_wait(scheduler: SchedulerState, job: Job, line: TriggerLine, record: TriggerRecord, *, may_run: bool) -> bool:
+    """Return whether the trigger would start a run for which there is no room."""
+    if record.parents and record.parents[0].job not in job.parents:
+        return False  # An edit may have reversed the chain, and then each job would wait for the other.
+    has_room = may_run and (bool(record.parents) or not _would_overflow(scheduler, job, line))
+    return not has_room and _skip_reason(scheduler, job, record, scheduler.now) is None
+
+
+def _would_overflow(scheduler: SchedulerState, job: Job, line: TriggerLine) -> bool:
+    """Return whether as many of the job's runs wait for a node as may, and it is still worth waiting for the node."""
+    queued = len(scheduler.queue.by_job.get(job.name, ()))
+    has_node = not (queued or line.node_deadline) or find_nodes(scheduler, job)[1] is None
+    if has_node:
+        line.node_deadline = 0
+    first = next_queued_run(scheduler, job) if queued >= MAX_FIRES_AWAITING_NODE else None
+    if first is None or first.reason != Reason.NO_TARGET:
+        return False
+    if not has_node:
+        # The line waits only as long as its first run. Otherwise, each run would wait anew for a node that is gone.
+        line.node_deadline = line.node_deadline or first.not_before
+    return not line.node_deadline or scheduler.now < line.node_deadline
 
 
 def cancel_trigger(scheduler: SchedulerState, step: Step, key: ExecutionKey, now: TimeNs) -> bool:
@@ -208,7 +138,7 @@ def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now
         return Reason.DISABLED
     if not record.is_planned:
         return None
-    late = now - record.at - (scheduler.triggers.burst.waiting_time(record.at) if may_be_late(job) else 0)
+    late = now - record.at - scheduler.triggers.waiting_time(record.at)
     if late < ON_TIME_TOLERANCE_NS:
         return None
     if late > job.catchup.longest_window:

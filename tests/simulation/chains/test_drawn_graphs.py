@@ -9,11 +9,11 @@ from msgspec.structs import asdict, replace
 from dkronpy.core.model.dependency import Dependency, Parent, ParentMatch, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.planner import dependents
+from dkronpy.core.planner.admission import control
+from dkronpy.core.planner.admission.load import Bottleneck, Load
 from dkronpy.core.planner.ancestry.kinship import Kinship
 from dkronpy.core.planner.chains import find_side_parents
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.state import trigger_table
-from dkronpy.core.planner.state.load import Congestion
 from dkronpy.core.related_runs.reruns import build_rerun
 from dkronpy.core.values.units import DAY, SECOND
 from tests.conftest import seeds
@@ -104,14 +104,13 @@ def test_each_step_runs_once_after_its_own_parents(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", seeds(2, full=200))
-@pytest.mark.parametrize("limit", [1, trigger_table.MAX_CHAINED_TRIGGERS])
+@pytest.mark.parametrize("limit", [1, control.MAX_WAITING_DEPENDENTS])
 def test_steps_that_wait_in_a_burst_still_find_their_own_parents(
     seed: int, limit: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rng = random.Random(seed)
-    monkeypatch.setattr(trigger_table, "MAX_CHAINED_TRIGGERS", limit)
-    monkeypatch.setattr(trigger_table, "MIN_BURST_TRIGGERS", 1)
-    monkeypatch.setattr(Congestion, "slows", lambda *_: rng.random() < 0.6)
+    monkeypatch.setattr(control, "MAX_WAITING_DEPENDENTS", limit)
+    monkeypatch.setattr(Load, "find_bottleneck", lambda *_: Bottleneck.NODES if rng.random() < 0.4 else None)
     play(seed).check()
 
 

@@ -5,7 +5,7 @@ import pytest
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason, Trigger
-from dkronpy.core.planner.timing.definitions import MAX_DEPENDENTS_WAIT_NS
+from dkronpy.core.planner.state.definitions import MAX_DEPENDENTS_WAIT_NS
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds

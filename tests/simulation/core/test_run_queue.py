@@ -39,10 +39,7 @@ class Watched(World):
 
     def _check_waiters(self) -> None:
         queue, jobs = self.scheduler.queue, self.scheduler.jobs
-        throttled = {place.job for line in queue.throttled.values() for place in line}
-        needed = {
-            group for name in (queue.by_job.keys() - throttled) & jobs.keys() for group in jobs[name].concurrency_groups
-        }
+        needed = {group for name in queue.by_job.keys() & jobs.keys() for group in jobs[name].concurrency_groups}
         for group in {group for job in jobs.values() for group in job.concurrency_groups}:
             assert queue.has_waiters([group], jobs) == (group in needed)
 

@@ -192,12 +192,10 @@ def test_a_trigger_for_later_waits_and_describes_itself() -> None:
 
 
 @pytest.mark.parametrize("known", [0, 10 * SECOND])
-@pytest.mark.parametrize("kills_go_first", [False, True])
-def test_a_cancelled_trigger_for_later_ends_with_its_job(known: int, kills_go_first: bool) -> None:
+def test_a_cancelled_trigger_for_later_ends_with_its_job(known: int) -> None:
     world = calm()
     group = world.trigger("job", world.now + 3600 * SECOND)
     world.settle()
-    world.scheduler.last_step_was_full = kills_go_first
     world.cancel("job", group)
     world.advance(known)
     world.delete("job")

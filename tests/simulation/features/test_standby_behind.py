@@ -7,31 +7,28 @@ import pytest
 
 from dkronpy.core.model.job import Catchup
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.planner import scheduler_state, triggers
-from dkronpy.core.planner.state import load
-from dkronpy.core.planner.timing import lanes
+from dkronpy.core.planner.admission import control
 from dkronpy.core.values.units import HOUR, MINUTE, SECOND
 from dkronpy.features.standby.store import pairing_of
 from tests.simulation.features.test_standby import BEGIN, add, reach
 from tests.simulation.regions import Outside, Region, pair, region
 from tests.support.virtual_time import on_virtual_clocks
 
-CROWD = [f"crowd-{number:02}" for number in range(20)]
+BURST = [f"burst-{number:02}" for number in range(20)]
 PERIOD = {"starts_at": BEGIN, "expires_at": BEGIN + 3 * MINUTE - 1, "catchup": Catchup(HOUR)}
-DUE = dict.fromkeys([*CROWD, "important"], 18)
+DUE = dict.fromkeys([*BURST, "important"], 18)
 
 
 @pytest.fixture(autouse=True)
 def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let twenty jobs overload a cluster."""
-    monkeypatch.setattr(lanes, "MIN_CROWD_JOBS", 1)
-    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 2)
+    monkeypatch.setattr(control, "MAX_RUNS_IN_FLIGHT", 2)
 
 
 async def overload(at: Region) -> None:
     at.store.max_parts = 12
-    at.outside.takes = dict.fromkeys(CROWD, 20)
-    for name in CROWD:
+    at.outside.takes = dict.fromkeys(BURST, 20)
+    for name in BURST:
         await add(at, name, "*/10 * * * * *", **PERIOD)
     await add(at, "important", "*/10 * * * * *", priority=1, **PERIOD)
 
@@ -108,11 +105,7 @@ async def test_a_planned_switch_hands_over_an_unfinished_catch_up() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("switch", ["planned", "there and back", "failover"])
 @on_virtual_clocks
-async def test_delayed_runs_that_waited_in_a_burst_are_not_too_late_after_a_switch(
-    monkeypatch: pytest.MonkeyPatch, switch: str
-) -> None:
-    for module in (scheduler_state, triggers):
-        monkeypatch.setattr(module, "MIN_BURST_TRIGGERS", 2)
+async def test_delayed_runs_that_waited_in_a_burst_are_not_too_late_after_a_switch(switch: str) -> None:
     async with pair(Outside(takes={"call": 20})) as (east, west):
         east.store.max_parts = west.store.max_parts = 12
         await add(east, "call")

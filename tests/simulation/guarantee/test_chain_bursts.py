@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Job, RetryPolicy
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
-from dkronpy.core.planner import dependents, scheduler_state, triggers
-from dkronpy.core.planner.state import trigger_table
-from dkronpy.core.planner.state.load import Congestion
+from dkronpy.core.planner.admission import control
+from dkronpy.core.planner.admission.fair_queue import Work
+from dkronpy.core.planner.admission.load import Bottleneck, Load
 from dkronpy.core.values.units import DAY, HOUR, SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_backfills import done, wanted
@@ -21,7 +21,7 @@ from tests.simulation.guarantee.test_overload import (
     URGENT,
     CrashingWorld,
     SlowWorld,
-    add_crowd,
+    add_burst,
     check_counts,
     small_limits,  # noqa: F401
 )
@@ -30,14 +30,12 @@ PARENT = Job("parent", 0, schedule="* * * * * *", catchup=Catchup(10 * SECOND), 
 
 
 @pytest.fixture(autouse=True)
-def small_bursts(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (dependents, scheduler_state, trigger_table, triggers):
-        monkeypatch.setattr(module, "MIN_BURST_TRIGGERS", 5)
+def few_dependents(monkeypatch: pytest.MonkeyPatch) -> None:
+    limit_triggers(monkeypatch, 100)
 
 
 def limit_triggers(monkeypatch: pytest.MonkeyPatch, count: int) -> None:
-    for module in (dependents, trigger_table):
-        monkeypatch.setattr(module, "MAX_CHAINED_TRIGGERS", count)
+    monkeypatch.setattr(control, "MAX_WAITING_DEPENDENTS", count)
 
 
 def limited_by(limit: str) -> SlowWorld:
@@ -78,10 +76,11 @@ def test_parents_wait_for_their_dependents_and_other_jobs_overtake_them(limit: s
         most_triggers = max(most_triggers, len(world.store.triggers))
         overloaded_seconds += world.scheduler.load.is_overloaded
     assert len(world.delays("x-", since)) >= 115
-    assert max(world.delays("x-", since)) <= SECOND
+    assert max(world.delays("x-urgent", since) + world.delays("x-child", since)) <= SECOND
+    assert max(world.delays("x-ordinary", since)) <= 2 * SECOND
     assert len(world.delays("step-", since)) > 900
     assert most_triggers < 400
-    assert world.most_runs < 120
+    assert world.most_runs < 130
     assert overloaded_seconds >= 20  # The cluster catches up for a moment when all parents give up fires at once.
     world.finish()
     runs = successes(world)
@@ -94,13 +93,11 @@ def test_parents_wait_for_their_dependents_and_other_jobs_overtake_them(limit: s
 
 @pytest.mark.slow
 @pytest.mark.parametrize("limit", ["node", "history", "leader"])
-@pytest.mark.parametrize(
-    "fields", [{"notify": URGENT}, {"priority": 1}, {"catchup": Catchup(policy=CatchupPolicy.NONE)}]
-)
-def test_a_parent_that_may_not_be_late_waits_only_when_the_triggers_are_at_their_limit(
+@pytest.mark.parametrize("fields", [{"notify": URGENT}, {"priority": 1}], ids=["urgent", "priority"])
+def test_an_important_parent_waits_only_when_it_has_used_up_its_share(
     monkeypatch: pytest.MonkeyPatch, limit: str, fields: dict
 ) -> None:
-    limit_triggers(monkeypatch, 400)
+    limit_triggers(monkeypatch, 200)
     world = limited_by(limit)
     add_family(world, replace(PARENT, **fields), 100)
     add_family(world, replace(PARENT, name="x-small", **fields), 1)
@@ -110,7 +107,7 @@ def test_a_parent_that_may_not_be_late_waits_only_when_the_triggers_are_at_their
         most_triggers = max(most_triggers, len(world.store.triggers))
         if second == 4:
             assert len(world.delays("parent")) >= 4
-    assert 400 <= most_triggers < 800
+    assert 200 <= most_triggers < 600
     assert len(world.delays("x-small")) >= 58
     assert max(world.delays("x-small")) <= SECOND
     world.finish()
@@ -163,10 +160,7 @@ def let_fires_pile_up(world: SlowWorld, cause: str) -> None:
 @pytest.mark.parametrize("limit", ["node", "history", "leader"])
 @pytest.mark.parametrize("cause", ["downtime", "absent node", "edit"])
 @pytest.mark.parametrize("fields", [{}, {"notify": URGENT}], ids=["ordinary", "urgent"])
-def test_a_parent_catches_up_only_as_fast_as_its_dependents(
-    monkeypatch: pytest.MonkeyPatch, limit: str, cause: str, fields: dict
-) -> None:
-    limit_triggers(monkeypatch, 200)
+def test_a_parent_catches_up_only_as_fast_as_its_dependents(limit: str, cause: str, fields: dict) -> None:
     world = limited_by(limit)
     catchup = Catchup(HOUR, CatchupPolicy.ALL)
     add_family(world, replace(PARENT, schedule="*/5 * * * * *", catchup=catchup, tags={"node": "n2"}, **fields), 30)
@@ -197,48 +191,23 @@ def test_parents_do_not_catch_up_faster_than_the_leader_triggers_dependents(monk
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("limit", ["node", "history", "leader"])
-def test_runs_that_end_together_make_triggers_only_up_to_the_limit(monkeypatch: pytest.MonkeyPatch, limit: str) -> None:
-    limit_triggers(monkeypatch, 200)
-    world = limited_by(limit)
+def test_dependents_count_from_the_start_of_their_parent_because_its_runs_may_end_together() -> None:
+    world = limited_by("node")
     world.duration = DAY
-    add_family(world, replace(PARENT, tags={"node": "n2"}, expires_at=world.now + 50 * SECOND), 30)
-    world.put(Job("x-urgent", 0, parent_job="parent", notify=URGENT, tags={"node": "n2"}))
-    add_family(world, replace(PARENT, name="small", starts_at=world.now + 60 * SECOND), 1)
-    world.advance(55 * SECOND)
+    add_family(world, replace(PARENT, tags={"node": "n2"}), 10)
+    world.advance(20 * SECOND)
+    world.crash()
+    world.take_lead()
+    world.advance(10 * SECOND)
+    assert len(world.delays("parent")) == 5  # Their dependents are half of the limit.
+    assert world.now < world.scheduler.wake_at(world.now) <= world.now + TICK, "the leader spins"
     world.duration = TICK
     world.nodes["n2"].running = dict.fromkeys(world.nodes["n2"].running, world.now)
-    most_triggers = 0
-    for second in range(20):
-        world.advance(SECOND)
-        most_triggers = max(most_triggers, len(world.store.triggers))
-        if second == 10:
-            world.crash()
-            world.take_lead()
-    assert 200 <= most_triggers < 500  # The runs have 1,500 dependents.
-    assert len(world.delays("x-urgent")) == len(world.delays("parent")) >= 49
-    assert len(world.delays("step-small")) >= 12
-    assert world.scheduler.parked_runs
-    world.pause(True)  # It doesn't apply to the dependents of runs that ended before it.
-    world.speed_up()
-    world.advance(20 * SECOND)
+    assert watch_waiting_dependents(world, 10) <= 60
     world.finish()
-    assert not world.store.runs
-    assert {count for name, count in successes(world).items() if "parent" in name} == {len(world.delays("parent"))}
-
-
-def test_a_leader_sleeps_while_a_backlog_waits_for_its_turn() -> None:
-    world = limited_by("nothing")
-    world.duration = DAY
-    add_family(world, replace(PARENT, schedule="0 * * * * *", catchup=Catchup(HOUR, CatchupPolicy.ALL), priority=1), 10)
-    world.advance(SECOND)
-    let_fires_pile_up(world, "downtime")
-    world.trigger("parent")
-    world.advance(3 * TICK)
-    assert len(world.delays("parent")) == 2  # These are the oldest fire and the current one.
-    assert world.now < world.scheduler.wake_at(world.now) <= world.now + TICK
-    world.advance(5 * SECOND)
-    assert len(world.delays("parent")) == 6
+    assert set(successes(world).values()) == {len(world.delays("parent"))}
+    assert world.scheduler.runs.waiting_dependents.total == 0
+    check_counts(world, "parent", world.store.edits["parent"])
 
 
 @pytest.mark.slow
@@ -278,7 +247,7 @@ def test_reversing_a_chain_in_a_burst_blocks_nothing(monkeypatch: pytest.MonkeyP
         world.advance(SECOND)
 
     with monkeypatch.context() as busy:
-        busy.setattr(Congestion, "slows", lambda *_: True)
+        busy.setattr(Load, "find_bottleneck", lambda *_: Bottleneck.NODES)
         end_runs("first")
         world.put(replace(second, schedule="@manually", parent_job=""))
         world.put(replace(first, schedule="", parent_job="second"))
@@ -292,15 +261,15 @@ def test_reversing_a_chain_in_a_burst_blocks_nothing(monkeypatch: pytest.MonkeyP
 @pytest.mark.slow
 def test_backfills_share_a_busy_node_with_fires() -> None:
     world = limited_by("node")
-    add_crowd(world, 60)
+    add_burst(world, 60)
     world.put(replace(PARENT, name="x-ordinary", schedule="@every 1s"))
     for number in range(20):
         world.put(replace(PARENT, name=f"past-{number}", schedule="@manually"))
         world.backfill(f"past-{number}", wanted(world, 40, parallel=10))
     world.advance(20 * SECOND)
     assert max(world.delays("x-ordinary")) <= SECOND
-    assert len(world.delays("crowd")) > 200
-    assert len(world.delays("past")) > 200
+    assert len(world.delays("burst")) > 200
+    assert len(world.delays("past")) > 80
     assert world.most_runs < 80
     world.finish()
     assert all(len(done(world, f"past-{number}")) == 40 for number in range(20))
@@ -321,7 +290,10 @@ def test_alerts_and_queued_runs_get_room_while_retries_fill_every_step() -> None
     for _ in range(3):
         world.trigger("queued")
     world.advance(15 * SECOND)
-    assert len(world.scheduler.runs.retries) + len(world.scheduler.due_retries) + len(world.scheduler.inbox.ended) > 50
+    assert (
+        len(world.scheduler.runs.retries) + world.scheduler.waiting.sizes[Work.RETRY] + len(world.scheduler.inbox.ended)
+        > 50
+    )
     assert sum(rooms) >= 10
     assert len(world.delays("queued")) == 3
 

@@ -9,8 +9,7 @@ from dkronpy.cluster.leader.renames import plan_last_step
 from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.job import Catchup, Job
 from dkronpy.core.model.runs.execution import Reason
-from dkronpy.core.planner.state import destinations, load
-from dkronpy.core.planner.timing import lanes
+from dkronpy.core.planner.admission import control
 from dkronpy.core.values.units import MILLISECOND, SECOND
 from dkronpy.features.alerts.watchdog.cluster_faults import behind_faults
 from dkronpy.features.alerts.watchdog.watchdog import LEADER_IDLE_SECONDS
@@ -22,7 +21,7 @@ from tests.simulation.guarantee.test_overload import small_limits as small_limit
 
 def with_hanging_runs(monkeypatch: pytest.MonkeyPatch, *, priority: int) -> SlowWorld:
     """Return a cluster that one job has swamped with runs that don't end."""
-    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 4)
+    monkeypatch.setattr(control, "MAX_RUNS_IN_FLIGHT", 40)
     world = SlowWorld(1)
     world.take_lead()
     world.duration = 10**6 * SECOND
@@ -83,7 +82,10 @@ def test_a_new_leader_of_a_swamped_cluster_starts_queued_and_manual_runs(monkeyp
 
 
 def test_the_runs_of_an_important_job_do_not_pile_up_without_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert len(with_hanging_runs(monkeypatch, priority=1).delays("hangs")) == 20 + load.RESERVED_RUNS
+    assert (
+        len(with_hanging_runs(monkeypatch, priority=1).delays("hangs"))
+        == (control.MAX_RUNS_IN_FLIGHT + control.RESERVED_RUNS) / 2
+    )
 
 
 def test_a_hanging_job_with_a_priority_leaves_urgent_jobs_their_reserve(monkeypatch) -> None:
@@ -115,10 +117,8 @@ def count_missed(world: SlowWorld, prefix: str) -> int:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", seeds(2, full=60))
-@pytest.mark.parametrize("min_slow_runs", [1, 200])
-def test_every_fire_has_one_outcome_when_leaders_change_in_a_swamped_cluster(monkeypatch, seed, min_slow_runs):
-    monkeypatch.setattr(destinations, "MIN_SLOW_RUNS", min_slow_runs)
-    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 2)
+def test_every_fire_has_one_outcome_when_leaders_change_in_a_swamped_cluster(monkeypatch, seed):
+    monkeypatch.setattr(control, "MAX_RUNS_IN_FLIGHT", 8)
     world = CrashingWorld(9000 + seed)
     world.duration = 10**6 * SECOND
     world.take_lead()
@@ -159,9 +159,7 @@ class DeadHostWorld(SlowWorld):
 
 @pytest.fixture
 def world(monkeypatch) -> DeadHostWorld:
-    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 40)
-    monkeypatch.setattr(destinations, "MIN_SLOW_RUNS", 5)
-    monkeypatch.setattr(lanes, "MAX_MOVED_FIRES_PER_STEP", 8)
+    monkeypatch.setattr(control, "MAX_RUNS_IN_FLIGHT", 40)
     world = DeadHostWorld(1)
     world.take_lead()
     return world
@@ -178,7 +176,7 @@ def test_a_dead_host_does_not_delay_the_bursts_of_another(world, window, fields)
     world.advance(100 * SECOND)
     assert len(world.delays("healthy", since)) == 500
     assert max(world.delays("healthy", since)) <= SECOND
-    assert len(world.delays("dead")) <= 2 * load.MAX_RUNS_IN_FLIGHT + 2 * load.RESERVED_RUNS
+    assert len(world.delays("dead")) <= control.MAX_RUNS_IN_FLIGHT / 2 + control.RESERVED_RUNS
     assert world.now - world.scheduler.timeline.peek()[0] <= (window + 1) * SECOND
     end_hanging_runs(world)
     assert bool(count_missed(world, "dead")) == (window == 40)
@@ -206,7 +204,7 @@ def test_the_runs_of_many_dead_hosts_do_not_pile_up_without_limit(world) -> None
     for number in range(60):
         world.add_calls(f"dead{number}", 5)
         world.advance(2 * SECOND)
-    assert 4 * load.MAX_RUNS_IN_FLIGHT <= len(world.delays("dead")) <= 5 * load.MAX_RUNS_IN_FLIGHT + 10
+    assert len(world.delays("dead")) == control.MAX_RUNS_IN_FLIGHT
 
 
 @pytest.mark.slow
@@ -240,7 +238,7 @@ def test_the_backlogs_of_a_dead_host_expire_so_that_edits_and_renames_go_on(worl
     else:
         world.add_calls("dead", 40, disabled=True)
     world.advance(43 * SECOND)
-    assert world.scheduler.load.busy
+    assert world.scheduler.admission.has_too_many_runs
     assert plan_last_step(world.scheduler) is not None
     end_hanging_runs(world)
     check_all(world)

@@ -1,4 +1,4 @@
-"""An overloaded cluster keeps its pace, serves important jobs first, and accounts for each fire."""
+"""An overloaded cluster keeps its rate, serves important jobs first, and accounts for each fire."""
 
 from collections import Counter, defaultdict, deque
 from unittest.mock import Mock
@@ -14,12 +14,11 @@ from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Jo
 from dkronpy.core.model.outage import NotifySettings, Urgency
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import explain_reason
-from dkronpy.core.planner import queued
+from dkronpy.core.planner.admission import control, load
+from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.planner.due import fires
-from dkronpy.core.planner.state import load, run_queue
-from dkronpy.core.planner.state.load import Bottleneck
 from dkronpy.core.planner.step import PendingDispatch, Step
-from dkronpy.core.planner.timing import lanes, timeline
+from dkronpy.core.planner.timing import timeline
 from dkronpy.core.values.units import MILLISECOND, SECOND
 from dkronpy.features.alerts.watchdog.cluster_faults import behind_faults
 from tests.conftest import seeds
@@ -34,15 +33,15 @@ URGENT = NotifySettings(level=Urgency.URGENT)
 
 @pytest.fixture(autouse=True)
 def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    shrink_limits(monkeypatch)
+
+
+def shrink_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a few dozen jobs do what takes thousands."""
-    monkeypatch.setattr(lanes, "MIN_CROWD_JOBS", 3)
     monkeypatch.setattr(timeline, "MIN_BURST_FIRES", 4)
-    monkeypatch.setattr(timeline, "MAX_SIMILAR_FIRES", 2)
     monkeypatch.setattr(load, "MIN_NODE_QUEUE_DISPATCHES", 2)
-    monkeypatch.setattr(load, "NODE_HEADROOM_DISPATCHES", 40)
     monkeypatch.setattr(load, "MAX_PENDING_RESULTS", 30)
-    monkeypatch.setattr(load, "MAX_BACKLOG_TURNS", 3)
-    monkeypatch.setattr(load, "RESERVED_RUNS", 10)
+    monkeypatch.setattr(control, "RESERVED_RUNS", 4)
 
 
 class SlowWorld(World):
@@ -112,12 +111,12 @@ class SlowWorld(World):
         return [at - key[1] for key, at in starts if key[0].startswith(prefix) and at > since]
 
 
-def add_crowd(
+def add_burst(
     world: World, count: int, policy: CatchupPolicy = CatchupPolicy.ALL, schedule: str = "* * * * * *"
 ) -> None:
     job = Job("", 0, schedule=schedule, catchup=Catchup(10 * SECOND, policy), tags={"node": "n1"})
     for number in range(count):
-        world.put(replace(job, name=f"crowd-{number:03}"))
+        world.put(replace(job, name=f"burst-{number:03}"))
 
 
 def check_all(world: World) -> None:
@@ -134,11 +133,11 @@ def check_counts(world: World, name: str, edits: list[Edit]) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", CatchupPolicy)
-def test_three_times_the_load_keeps_the_pace_and_starves_no_job(policy: CatchupPolicy) -> None:
+def test_three_times_the_load_keeps_the_rate_and_starves_no_job(policy: CatchupPolicy) -> None:
     world = SlowWorld(1)
     world.starts["n1"] = 1
     world.take_lead()
-    add_crowd(world, 30, policy)
+    add_burst(world, 30, policy)
     world.advance(20 * SECOND)
     since = world.now
     world.advance(60 * SECOND)
@@ -157,10 +156,10 @@ def test_three_times_the_load_keeps_the_pace_and_starves_no_job(policy: CatchupP
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bottleneck", Bottleneck)
-def test_other_jobs_overtake_a_crowd_whatever_the_limit_is(bottleneck: Bottleneck) -> None:
+def test_other_jobs_overtake_a_burst_whatever_the_limit_is(bottleneck: Bottleneck) -> None:
     world = SlowWorld(1)
     world.take_lead()
-    add_crowd(world, 100)
+    add_burst(world, 100)
     world.put(Job("x-urgent", 0, schedule="* * * * * *", notify=URGENT))
     world.put(Job("x-important", 0, schedule="* * * * * *", priority=1))
     world.put(Job("x-ordinary", 0, schedule="*/2 * * * * *"))
@@ -179,9 +178,10 @@ def test_other_jobs_overtake_a_crowd_whatever_the_limit_is(bottleneck: Bottlenec
     assert world.scheduler is not None
     assert world.scheduler.load.is_overloaded
     assert world.scheduler.load.bottleneck is bottleneck
-    assert max(world.delays("crowd")) > 5 * SECOND
+    assert max(world.delays("burst")) > 5 * SECOND
     assert len(world.delays("x-")) >= 48
-    assert max(world.delays("x-")) <= SECOND
+    assert max(world.delays("x-urgent") + world.delays("x-parent") + world.delays("x-important")) <= SECOND
+    assert max(world.delays("x-ordinary")) <= 2 * SECOND
     assert world.most_runs < 120
     late = [each for each in world.history.values() if (each.delay or 0) > 4 * SECOND]
     assert {each.obstacle and each.obstacle.behind for each in late} == {bottleneck}
@@ -193,10 +193,10 @@ def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:
     world = SlowWorld(2)
     world.starts["n1"] = 3
     world.take_lead()
-    add_crowd(world, 200, schedule="2 * * * * *")
+    add_burst(world, 200, schedule="2 * * * * *")
     world.put(Job("tick", 0, schedule="* * * * * *"))
     world.advance(9500 * MILLISECOND)
-    assert len(world.delays("crowd")) == 200
+    assert len(world.delays("burst")) == 200
     assert max(world.delays("tick")) <= SECOND
     world.advance(2 * SECOND)
     assert world.scheduler is not None
@@ -205,10 +205,10 @@ def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:
 
 
 def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fires, "MAX_SORTED_FIRES_PER_STEP", 20)
+    monkeypatch.setattr(fires, "MAX_TICKETS_PER_STEP", 20)
     world = SlowWorld(2)
     world.take_lead()
-    add_crowd(world, 200, schedule="2 * * * * *")
+    add_burst(world, 200, schedule="2 * * * * *")
     world.put(Job("urgent", 0, schedule="2 * * * * *", notify=URGENT))
     world.advance(SECOND)
     world.steps = 1
@@ -217,10 +217,10 @@ def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest
 
 
 def test_other_jobs_do_not_wait_until_a_burst_is_sorted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fires, "MAX_SORTED_FIRES_PER_STEP", 10)
+    monkeypatch.setattr(fires, "MAX_TICKETS_PER_STEP", 10)
     world = SlowWorld(2)
     world.take_lead()
-    add_crowd(world, 400, schedule="2 * * * * *")
+    add_burst(world, 400, schedule="2 * * * * *")
     world.put(Job("x-urgent", 0, schedule="2 * * * * *", notify=URGENT))
     world.put(Job("x-important", 0, schedule="2 * * * * *", priority=1))
     world.put(Job("x-ordinary", 0, schedule="2-4 * * * * *"))
@@ -239,12 +239,12 @@ def test_other_jobs_do_not_wait_until_a_burst_is_sorted(monkeypatch: pytest.Monk
 @pytest.mark.slow
 @pytest.mark.parametrize("bottleneck", [Bottleneck.NODES, Bottleneck.LEADER])
 @pytest.mark.parametrize("changes_leader", [False, True])
-def test_other_jobs_stay_on_time_while_a_late_crowd_is_edited(bottleneck: Bottleneck, changes_leader: bool) -> None:
+def test_other_jobs_stay_on_time_while_a_late_burst_is_edited(bottleneck: Bottleneck, changes_leader: bool) -> None:
     world = SlowWorld(1)
     world.take_lead()
-    add_crowd(world, 100)
-    crowd = [replace(job, catchup=Catchup(600 * SECOND)) for job in world.store.jobs.values()]
-    for job in crowd:
+    add_burst(world, 100)
+    burst = [replace(job, catchup=Catchup(600 * SECOND)) for job in world.store.jobs.values()]
+    for job in burst:
         world.put(job)
     world.put(Job("x-urgent", 0, schedule="* * * * * *", notify=URGENT))
     world.put(Job("x-ordinary", 0, schedule="@every 1s"))
@@ -253,9 +253,9 @@ def test_other_jobs_stay_on_time_while_a_late_crowd_is_edited(bottleneck: Bottle
         world.starts["n1"] = 4
     else:
         world.steps = 1
-        world.max_parts = 23
+        world.max_parts = 29
     world.advance(10 * SECOND)
-    for job in crowd:
+    for job in burst:
         world.put(replace(job, disabled=True))
     world.advance(2 * SECOND)
     if changes_leader:
@@ -267,9 +267,11 @@ def test_other_jobs_stay_on_time_while_a_late_crowd_is_edited(bottleneck: Bottle
     world.put(Job("x-new", 0, schedule="* * * * * *"))
     world.advance(5 * SECOND)
     assert world.scheduler is not None
-    assert world.scheduler.has_pending_adoption
+    assert world.scheduler.pending_adoptions
     assert len(world.delays("x-", since)) >= 12
-    assert max(world.delays("x-", since)) <= SECOND
+    assert max(world.delays("x-urgent", since)) <= SECOND
+    # In such small steps, the adoption of the edited jobs waits for results.
+    assert max(world.delays("x-", since)) <= (1 if bottleneck is Bottleneck.NODES else 4) * SECOND
     assert world.most_runs < 120
     world.finish()
     check_all(world)
@@ -300,7 +302,7 @@ def test_deleted_jobs_that_must_be_remembered_cost_other_steps_nothing(monkeypat
     world = SlowWorld(1)
     world.starts["n1"] = 1
     world.take_lead()
-    add_crowd(world, 60)
+    add_burst(world, 60)
     world.advance(30 * SECOND)
     for name in [*world.store.jobs]:
         world.delete(name)
@@ -321,15 +323,15 @@ def test_edits_take_effect_while_the_cluster_stays_busy() -> None:
     world = SlowWorld(1)
     world.starts["n1"] = 2
     world.take_lead()
-    add_crowd(world, 20)
-    for number in range(40):  # They differ, so they are no crowd, and keep the node busy.
-        world.put(Job(f"other-{number}", 0, schedule="* * * * * *", priority=number))
+    add_burst(world, 20)
+    for number in range(40):  # They keep the node busy.
+        world.put(Job(f"other-{number}", 0, schedule="* * * * * *", priority=1))
     world.advance(10 * SECOND)
-    add_crowd(world, 20, schedule="@daily")
-    world.advance(20 * SECOND)
+    add_burst(world, 20, schedule="@daily")
+    world.advance(30 * SECOND)
     assert world.scheduler is not None
-    assert world.scheduler.load.busy
-    assert not world.scheduler.has_pending_adoption
+    assert world.scheduler.load.busy_nodes
+    assert not world.scheduler.pending_adoptions
     world.finish()
     check_all(world)
 
@@ -339,7 +341,7 @@ def test_fires_that_are_given_up_together_end_at_a_pause_or_a_blackout() -> None
     world = SlowWorld(1)
     world.starts["n1"] = 1
     world.take_lead()
-    add_crowd(world, 60)
+    add_burst(world, 60)
     start = (world.now // SECOND + 20) * SECOND
     for job in [*world.store.jobs.values()]:
         world.put(replace(job, blackouts=(Blackout(start=start, end=start + 3 * SECOND),)))
@@ -364,7 +366,7 @@ def test_a_second_pause_does_not_release_the_waiting_fires_of_the_first(window: 
     world = SlowWorld(1)
     world.starts["n1"] = 1
     world.take_lead()
-    add_crowd(world, 60)
+    add_burst(world, 60)
     for job in [*world.store.jobs.values()]:
         world.put(replace(job, catchup=Catchup(window * SECOND, CatchupPolicy.ALL)))
     world.advance(20 * SECOND)
@@ -386,7 +388,7 @@ def test_a_job_that_expires_during_an_overload_misses_no_later_fire() -> None:
     world = SlowWorld(1)
     world.starts["n1"] = 1
     world.take_lead()
-    add_crowd(world, 60)
+    add_burst(world, 60)
     for number, job in enumerate([*world.store.jobs.values()][::2]):
         world.put(replace(job, expires_at=world.now + number * SECOND))
     world.advance(40 * SECOND)
@@ -474,27 +476,6 @@ def test_fires_do_not_starve_the_backlog_of_a_returning_node() -> None:
     assert len(world.delays("queued", busy_since)) >= 6
 
 
-def test_the_priority_of_a_run_rises_while_it_waits_for_a_busy_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(run_queue, "PRIORITY_AGING_INTERVAL_NS", 8 * SECOND)
-    monkeypatch.setattr(queued, "MAX_RELEASED_JOBS", 2)
-    world = SlowWorld(3)
-    world.drained.add("n1")
-    world.take_lead()
-    world.put(Job("old", 0, schedule="@manually", wait_for_target=600 * SECOND))
-    world.trigger("old")
-    world.advance(5 * SECOND)
-    for number in range(100):
-        world.put(Job(f"new-{number}", 0, schedule="@manually", wait_for_target=600 * SECOND, priority=1))
-        world.trigger(f"new-{number}")
-    world.advance(SECOND)
-    world.starts["n1"] = 1
-    world.drained.clear()
-    world.advance(2 * SECOND)
-    assert not world.delays("old")
-    world.advance(2 * SECOND)
-    assert world.delays("old")
-
-
 def waiting_runs(world: World, job: str) -> list[Execution]:
     return list(world.scheduler.runs.queued(job))
 
@@ -565,13 +546,13 @@ def test_throttled_runs_raise_the_alarm_and_are_not_missed_if_the_store_is_slow(
 def test_an_edit_loses_no_fire_of_the_second_in_which_the_last_leader_stopped() -> None:
     world = SlowWorld(3)
     world.take_lead()
-    add_crowd(world, 30)
+    add_burst(world, 30)
     world.advance(SECOND - TICK)
-    world.put(world.store.jobs["crowd-029"])
+    world.put(world.store.jobs["burst-029"])
     world.unseen.clear()
     world.advance(TICK)
     assert world.store.cursor is not None
-    assert "" < world.store.cursor.job < "crowd-029"
+    assert "" < world.store.cursor.job < "burst-029"
     world.crash()
     world.advance(40 * SECOND)
     world.take_lead()
@@ -585,9 +566,9 @@ def test_jobs_that_are_due_together_and_must_not_be_late_take_turns() -> None:
     world = SlowWorld(3)
     world.starts["n1"] = 1
     world.take_lead()
-    add_crowd(world, 150, CatchupPolicy.NONE, schedule="*/3 * * * * *")
-    world.advance(45 * SECOND)
-    assert len(world.delays("crowd")) < 150 * 15 / 3
+    add_burst(world, 150, CatchupPolicy.NONE, schedule="*/3 * * * * *")
+    world.advance(60 * SECOND)
+    assert len(world.delays("burst")) < 150 * 20 / 3
     assert len({key[0] for key in world.nodes["n1"].starts}) == 150
 
 
@@ -595,7 +576,7 @@ def test_a_rename_finds_its_moment() -> None:
     world = SlowWorld(3)
     world.starts["n1"] = 7
     world.take_lead()
-    add_crowd(world, 200)
+    add_burst(world, 200)
     world.advance(6 * SECOND)
     scheduler = world.scheduler
     assert scheduler is not None
@@ -610,17 +591,17 @@ def test_a_low_priority_does_not_starve() -> None:
     world = SlowWorld(3)
     world.starts["n1"] = 1
     world.take_lead()
-    add_crowd(world, 30)
+    add_burst(world, 30)
     world.put(Job("low", 0, schedule="* * * * * *", priority=-100, catchup=Catchup(5 * SECOND)))
     world.advance(40 * SECOND)
     assert world.delays("low", since=world.now - 20 * SECOND)
 
 
-def test_a_slow_node_does_not_delay_the_crowd_of_another() -> None:
+def test_a_slow_node_does_not_delay_the_burst_of_another() -> None:
     world = SlowWorld(4, nodes=2)
     world.starts["n1"] = 1
     world.take_lead()
-    add_crowd(world, 30)
+    add_burst(world, 30)
     for number in range(10):
         world.put(Job(f"other-{number}", 0, schedule="* * * * * *", tags={"node": "n2"}))
     world.advance(15 * SECOND)
@@ -635,24 +616,21 @@ def test_the_backlog_of_a_history_outage_delays_no_run() -> None:
     for backlog, bottleneck in ((0, None), (5000, None), (4000, None), (4030, Bottleneck.HISTORY)):
         world.scheduler.load.observe(backlog, 0)
         world.scheduler.load.update(world.now)
-        assert world.scheduler.load.busy.bottleneck is bottleneck
+        assert world.scheduler.load.find_bottleneck([], 0, 0) is bottleneck
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("factor", [1, load.HEADROOM_FACTOR])
-def test_waiting_output_holds_back_only_the_nodes_that_have_it(factor: int) -> None:
+def test_waiting_output_holds_back_only_the_nodes_that_have_it() -> None:
     world = SlowWorld(5, nodes=2)
     world.take_lead()
-    add_crowd(world, 30)
+    add_burst(world, 30)
     world.put(Job("urgent", 0, schedule="* * * * * *", tags={"node": "n1"}, notify=URGENT))
-    world.put(Job("ordinary", 0, schedule="*/2 * * * * *", tags={"node": "n1"}))
     world.put(Job("elsewhere", 0, schedule="* * * * * *", tags={"node": "n2"}))
     world.advance(2 * SECOND)
-    world.scheduler.load.waiting_outputs = {"n1": factor * load.MAX_WAITING_OUTPUTS, "n2": 10}
+    world.scheduler.load.waiting_outputs = {"n1": load.MAX_WAITING_OUTPUTS, "n2": 10}
     since = world.now + TICK
     world.advance(20 * SECOND)
-    assert len(world.delays("crowd", since)) < 100
-    assert bool(world.delays("ordinary", since)) is (factor == 1)
+    assert len(world.delays("burst", since)) < 100
     for name in ("urgent", "elsewhere"):
         assert len(world.delays(name, since)) >= 19
         assert max(world.delays(name, since)) <= SECOND

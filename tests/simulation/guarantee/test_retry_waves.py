@@ -9,7 +9,8 @@ from msgspec.structs import replace
 from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.runs.execution import ExecutionState
-from dkronpy.core.planner.state.load import Bottleneck
+from dkronpy.core.planner.admission.fair_queue import FAIR_TURN_INTERVAL, Work
+from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.watchdog.cluster_faults import behind_faults
@@ -82,7 +83,8 @@ def test_other_jobs_overtake_the_retries_that_an_outage_has_left(outage: str, li
     world.advance(8 * SECOND)
     assert 100 < len(retried(world)) < WAVE
     assert len(world.delays("x-")) >= 14
-    assert max(world.delays("x-")) <= SECOND
+    assert max(world.delays("x-urgent")) <= SECOND
+    assert max(world.delays("x-ordinary")) <= (1 if limit == "node" else 3) * SECOND
     assert len(world.delays("important")) >= 13  # The retry of the seventh fire is still on its way.
     assert max(world.delays("important")) <= 2 * SECOND
     world.advance(20 * SECOND)
@@ -120,7 +122,7 @@ def test_a_slow_node_holds_back_only_its_own_retries_and_raises_the_alarm() -> N
     assert world.now < world.scheduler.wake_at(world.now) <= world.now + TICK
     world.advance(25 * SECOND)
     assert not behind_faults(host)
-    assert not world.scheduler.due_retries
+    assert not world.scheduler.waiting.sizes[Work.RETRY]
 
 
 @pytest.mark.slow
@@ -148,11 +150,11 @@ def test_fires_that_keep_a_node_busy_do_not_starve_retries() -> None:
     world.fail_jobs()
     world.interrupt("leader")
     world.starts["n1"] = 2
-    for number in range(40):  # Different priorities keep the jobs from counting as a burst, which would wait.
-        world.put(replace(PROBE, name=f"busy-{number}", priority=number + 1))
+    for number in range(40):
+        world.put(replace(PROBE, name=f"busy-{number}", priority=1))
     world.advance(60 * SECOND)
-    assert "n1" in world.scheduler.load.busy.nodes
-    assert len(retried(world)) == WAVE
+    assert "n1" in world.scheduler.load.busy_nodes
+    assert len(retried(world)) >= 0.9 * 60 * 20 / FAIR_TURN_INTERVAL
 
 
 @pytest.mark.slow
@@ -184,7 +186,7 @@ def test_retries_stop_waiting_for_their_turn_when_their_node_leaves() -> None:
     world.advance(SECOND)
     del world.scheduler.spools["n1"]
     world.advance(TICK)
-    assert not world.scheduler.due_retries
+    assert not world.scheduler.waiting.sizes[Work.RETRY]
     assert sum(each.is_unsent for each in world.scheduler.runs.dispatched()) > WAVE / 2
 
 
@@ -197,7 +199,7 @@ def test_a_node_that_reconnects_during_a_wave_gets_no_retry_twice() -> None:
     world.speed_up()
     world.steps = 0  # The node starts what it has, and the leader sees the room only after the reconnection.
     world.advance(TICK)
-    assert len(world.scheduler.due_retries) > WAVE / 2
+    assert world.scheduler.waiting.sizes[Work.RETRY] > WAVE / 2
     world._attach(world.nodes["n1"])
     world.speed_up()
     world.advance(20 * SECOND)

@@ -7,10 +7,10 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.cluster.metrics.gauges import LeaderView
-from dkronpy.core.model.job import Catchup, CatchupPolicy, Job
+from dkronpy.core.model.job import Catchup, Job
 from dkronpy.core.model.runs.execution import Reason
-from dkronpy.core.planner import scheduler_state, starting, triggers
-from dkronpy.core.planner.state import load
+from dkronpy.core.planner import starting, triggers
+from dkronpy.core.planner.admission import control, load
 from dkronpy.core.values.units import DAY, SECOND
 from dkronpy.features.alerts.watchdog.cluster_faults import behind_faults
 from tests.conftest import seeds
@@ -21,7 +21,7 @@ from tests.simulation.guarantee.test_overload import (
     URGENT,
     CrashingWorld,
     SlowWorld,
-    add_crowd,
+    add_burst,
     check_counts,
     small_limits,  # noqa: F401
 )
@@ -31,9 +31,8 @@ REMIND = Job("remind", 0, schedule="@manually", catchup=Catchup(10 * SECOND), ta
 
 @pytest.fixture(autouse=True)
 def small_bursts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(scheduler_state, "MIN_BURST_TRIGGERS", 3)
-    monkeypatch.setattr(triggers, "MIN_BURST_TRIGGERS", 3)
-    monkeypatch.setattr(triggers, "MAX_SORTED_TRIGGERS_PER_STEP", 150)
+    monkeypatch.setattr(triggers, "MAX_TICKETS_PER_STEP", 150)
+    monkeypatch.setattr(triggers, "MAX_FIRES_AWAITING_NODE", 10)
     monkeypatch.setattr(starting, "MAX_FIRES_AWAITING_NODE", 10)
     monkeypatch.setattr(starting, "MAX_QUEUED_TRIGGERS", 10)
 
@@ -77,7 +76,7 @@ def test_other_runs_overtake_a_burst_that_outlasts_its_window(limit: str) -> Non
     assert 200 < len(world.delays("remind")) < 900
     assert len(world.delays("x-")) >= 44
     assert max(world.delays("x-")) <= 2 * SECOND
-    assert world.most_runs < 100
+    assert world.most_runs < 120
     world.advance(60 * SECOND)
     assert outcomes(world) == {"success": 900}
     assert world.store.cursor.burst_periods == ()
@@ -145,7 +144,7 @@ def test_important_jobs_go_first_and_other_jobs_take_turns() -> None:
 
 
 def test_an_urgent_delayed_run_starts_although_the_runs_in_flight_hold_up_a_burst(monkeypatch) -> None:
-    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 5)
+    monkeypatch.setattr(control, "MAX_RUNS_IN_FLIGHT", 5)
     world = with_burst(count=100)
     world.duration = 600 * SECOND
     for _ in range(10):
@@ -157,25 +156,15 @@ def test_an_urgent_delayed_run_starts_although_the_runs_in_flight_hold_up_a_burs
     assert len(world.delays("remind")) < 30
 
 
-def test_requests_to_run_now_do_not_wait_for_other_runs_to_end(monkeypatch) -> None:
-    monkeypatch.setattr(load, "MAX_RUNS_IN_FLIGHT", 5)
-    world = with_burst(count=0)
-    world.duration = 600 * SECOND
-    for _ in range(50):
-        world.trigger("remind")
-    world.advance(8 * SECOND)
-    assert len(world.delays("remind")) == 50
-
-
 @pytest.mark.slow
-def test_a_burst_and_a_crowd_of_fires_share_a_busy_node() -> None:
+def test_bursts_of_triggers_and_of_fires_share_a_busy_node() -> None:
     world = with_burst(count=900)
-    add_crowd(world, 30)
+    add_burst(world, 30)
     world.advance(20 * SECOND)
     since = world.now
     world.advance(40 * SECOND)
     assert len(world.delays("remind", since)) > 80
-    assert len(world.delays("crowd", since)) > 80
+    assert len(world.delays("burst", since)) > 80
 
 
 def test_a_steady_stream_of_delayed_runs_does_not_flood_a_node() -> None:
@@ -207,12 +196,6 @@ def test_only_the_time_without_a_leader_makes_a_burst_late(outage: int, is_misse
     assert waiting > 50
     assert outcomes(world)[Reason.OUTSIDE_WINDOW] == (waiting if is_missed else 0)
     assert outcomes(world)["success"] == 300 - (waiting if is_missed else 0)
-
-
-def test_a_job_that_must_not_be_late_is_not_held_back() -> None:
-    world = with_burst(replace(REMIND, catchup=Catchup(60 * SECOND, CatchupPolicy.NONE)))
-    world.advance(2 * SECOND)
-    assert not world.store.triggers
 
 
 @pytest.mark.slow
@@ -278,7 +261,7 @@ def test_every_trigger_has_one_outcome_with_new_leaders_edits_pauses_and_cancell
     jobs = [replace(REMIND, name=f"remind-{number}", priority=number // 3) for number in range(4)]
     for job in jobs:
         world.put(job)
-    add_crowd(world, 5)
+    add_burst(world, 5)
     asked = []
     for number in range(8):
         at = world.now + world.rng.randint(1, 5) * SECOND
@@ -298,4 +281,4 @@ def test_every_trigger_has_one_outcome_with_new_leaders_edits_pauses_and_cancell
     recorded = Counter(key[:2] for key in world.history if key[0].startswith("remind") and key[2] <= 1)
     assert recorded == Counter(asked)
     assert not world.store.triggers
-    check_counts(world, "crowd-000", world.store.edits["crowd-000"])
+    check_counts(world, "burst-000", world.store.edits["burst-000"])

@@ -11,13 +11,13 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner import results
+from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.dependents import remove_from_store
 from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired, unsent_deadline
 from dkronpy.core.planner.queued import is_stopped_by_disabling
 from dkronpy.core.planner.reassign import reassign, reassign_retry
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import dispatch_execution
-from dkronpy.core.planner.state.due_retries import RetryLine
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
 from dkronpy.core.values.units import MINUTE, TimeNs
@@ -26,38 +26,26 @@ ABSENCE_CHECK_INTERVAL_NS: Final = MINUTE
 """How often an execution that waits for its node checks whether it is in the way of other runs."""
 
 
-def start_retries(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Start the retries that are due, as far as the step and their nodes have room."""
+def enqueue_due_retries(scheduler: SchedulerState, now: TimeNs) -> None:
     retries = scheduler.runs.retries
     while retries and retries[0][0] <= now:
-        if (execution := scheduler.runs.execution(heapq.heappop(retries)[1])) is not None:
-            scheduler.due_retries.add(_line_of(scheduler, execution), execution.key)
-    for line in scheduler.due_retries.lines():
-        _serve_line(scheduler, step, line, now)
+        key = heapq.heappop(retries)[1]
+        scheduler.enqueue(Ticket(key[0], Work.RETRY, key))
 
 
-def _line_of(scheduler: SchedulerState, retry: Execution) -> RetryLine:
-    if (job := scheduler.job_of(retry)) is None:  # Giving the retry up needs no node.
-        return RetryLine("", is_important=True)
-    return RetryLine(retry.node, scheduler.is_important(job))
+def start_retry(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+    key = ticket.source
+    execution = scheduler.runs.execution(key)
+    if execution is None or not (execution.state is ExecutionState.QUEUED or execution.is_unsent):
+        return True  # It has ended while it waited.
+    if not (may_run and step.has_room(4, scheduler.runs.of_execution(key))):
+        return False
+    scheduler.inbox.resend.pop(key, None)  # If its node has just reconnected, it must not get the retry twice.
+    (_resend if execution.is_unsent else _send_retry)(scheduler, step, execution, scheduler.now)
+    return True
 
 
-def _serve_line(scheduler: SchedulerState, step: Step, line: RetryLine, now: TimeNs) -> None:
-    while (key := scheduler.due_retries.first(line)) is not None:
-        execution = scheduler.runs.execution(key)
-        if execution is None or not (execution.state is ExecutionState.QUEUED or execution.is_unsent):
-            scheduler.due_retries.remove_first(line)  # It has ended while it waited.
-            continue
-        if scheduler.must_retries_wait(line) or not step.has_room(4, scheduler.runs.of_execution(key)):
-            return
-        scheduler.due_retries.remove_first(line)
-        scheduler.inbox.resend.pop(key, None)  # If its node has just reconnected, it must not get the retry twice.
-        if scheduler.is_congested(line):
-            scheduler.load.use_backlog_turns(1)
-        (_resend if execution.is_unsent else _start_retry)(scheduler, step, execution, now)
-
-
-def _start_retry(scheduler: SchedulerState, step: Step, retry: Execution, now: TimeNs) -> None:
+def _send_retry(scheduler: SchedulerState, step: Step, retry: Execution, now: TimeNs) -> None:
     job = scheduler.job_of(retry)
     if job is None:
         result = replace(retry, state=ExecutionState.KILLED, finished=now, error="the job was deleted")
@@ -83,7 +71,7 @@ def resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> Non
         if execution is None or execution.state is not ExecutionState.DISPATCHED or key in reported:
             continue
         if execution.attempt > 1 and execution.is_unsent:  # It came due while its node was absent.
-            scheduler.due_retries.add(_line_of(scheduler, execution), key)
+            scheduler.enqueue(Ticket(execution.job, Work.RETRY, key))
         else:
             _resend(scheduler, step, execution, now)
 
@@ -148,7 +136,7 @@ def _is_in_the_way(scheduler: SchedulerState, job: Job, unsent: Execution, now: 
     return (
         (not job.may_overlap and job.name in scheduler.queue.by_job)
         or (bool(job.concurrency_groups) and scheduler.queue.has_waiters(job.concurrency_groups, scheduler.jobs))
-        or scheduler.load.busy.waits_for_runs_to_end(job)
+        or not scheduler.admission.has_share(job, importance=0)
         or any(map(_has_failed, scheduler.runs[unsent.job, unsent.group].last_attempts()))
     )
 

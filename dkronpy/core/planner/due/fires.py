@@ -1,13 +1,12 @@
-"""Decides the fires (scheduled times) that are due, and moves the cursor, which marks how far all fires are decided.
+"""Decides the fires that are due, and moves the cursor, which marks how far all fires are decided.
 
-As long as the cluster keeps up, fires are decided in the cursor's order: by time, then by job. Otherwise they wait in
-lanes, and some overtake others. The cursor then stays before the oldest undecided fire, and a fire that is decided
-ahead of it is added to `JobState.early` in the same commit. So no later leader repeats it.
-The cursor also stands still while an edit waits to be adopted. Meanwhile, fires can only be decided ahead of it."""
+As long as the cluster keeps up, fires enter the fair queue one by one, in the cursor's order: by time, then by job.
+Otherwise all enter it, and some overtake others. The cursor then stays before the oldest undecided fire, and a fire
+that is decided ahead of it is added to `JobState.early` in the same commit. So no later leader repeats it.
+The cursor also stands still while an edit waits to be adopted."""
 
 from bisect import bisect_right
 from collections.abc import Sequence
-from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from itertools import islice
 from typing import Final
@@ -17,181 +16,118 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.job_state import EarlyFires
 from dkronpy.core.model.runs.execution import Obstacle, Reason
-from dkronpy.core.planner.dependents import ParentThrottle
+from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import apply_decision, run_id_for
-from dkronpy.core.planner.state.load import Bottleneck
-from dkronpy.core.planner.step import Decision, Step
+from dkronpy.core.planner.starting import apply_decision
+from dkronpy.core.planner.step import MAX_TICKETS_PER_STEP, Decision, Step
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires, unpack_fires
-from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, catchup_window, next_fire
-from dkronpy.core.planner.timing.lanes import WaitingFire
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, next_fire
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs
 
 MAX_LAG_IN_ORDER_NS: Final = 300 * MILLISECOND
 """Fires only overtake each other when the oldest has waited this long, because that makes each decision slower."""
-MAX_SORTED_FIRES_PER_STEP: Final = 5000
-OLDEST_FIRE_INTERVAL_TURNS: Final = 10
-"""One in this many turns goes to the oldest fire, whatever its lane, so that no job starves."""
+RUNS_AFTER_MISS: Final = 8
 MAX_FIRES_PER_RECORD: Final = 1000
 
 
-def start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
-    """Decide the fires that are due, while the step has room. If the others have to wait, return what for."""
-    timeline = scheduler.timeline
-    head = timeline.peek()
-    if head is None or head[0] > now:
-        return None
-    is_adopting = scheduler.has_pending_adoption
-    is_busy_with_backlog = scheduler.load.busy and (is_adopting or scheduler.due_retries)
-    may_hold_some = scheduler.triggers.has_many_chained or scheduler.has_held_backlog or is_busy_with_backlog
-    if timeline.waiting or now - head[0] >= MAX_LAG_IN_ORDER_NS or may_hold_some:
-        return _Turns(scheduler, step, now, is_adopting, ParentThrottle(scheduler)).take()
-    return None if is_adopting else _decide_in_order(scheduler, step, now)
+class DueFires:
+    """The due fires of one step. In its turn, a job gets at most one record and one run."""
 
+    def __init__(self, scheduler: SchedulerState, step: Step) -> None:
+        self.scheduler = scheduler
+        self.step = step
+        self.now = now = scheduler.now
+        self.ends_step = False
+        """Whether the step should take no more turns, because a rename needs one that ends with a second."""
+        is_late = scheduler.timeline.is_due(now - MAX_LAG_IN_ORDER_NS)
+        self.in_order = not (is_late or scheduler.waiting.deferred)
+        self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
+        """What is noted for late fires, if the cluster is behind."""
+        self.overdue: dict[object, list[TimeNs]] = {}
+        """The results of `_due_after`, which are the same for many jobs of a burst."""
 
-def _decide_in_order(scheduler: SchedulerState, step: Step, now: TimeNs) -> Bottleneck | None:
-    """Decide due fires in the cursor's order while the step has room. If the others have to wait, return what for."""
-    busy = scheduler.load.busy
-    last: tuple[int, str] | None = None
-    while (head := scheduler.timeline.peek()) is not None and head[0] <= now and step.has_room(2) and not busy:
-        fire, name = last = head
-        job, schedule = scheduler.timeline.take(name)
-        scheduler.timeline.put(job, schedule, fire)
-        if not _was_decided_early(scheduler, step, name, fire, passed=fire):
-            apply_decision(scheduler, step, scheduler.exclusions.decide(job, schedule, fire, now, scheduler.pause), now)
-    if last is not None:
-        step.cursor = scheduler.cursor = replace(scheduler.cursor, time=last[0], job=last[1])
-    return (busy.bottleneck or Bottleneck.NODES) if busy else None
-
-
-def _was_decided_early(scheduler: SchedulerState, step: Step, name: str, fire: TimeNs, *, passed: TimeNs) -> bool:
-    """Return whether this fire was decided ahead of the cursor. Forget such fires when the cursor has `passed` all."""
-    state = scheduler.state(name)
-    if state.early is None:
+    def enqueue(self) -> bool:
+        """Give the due fires tickets, and return False if there are too many for one step."""
+        if not all(self.enqueue_next() for _ in range(MAX_TICKETS_PER_STEP)):
+            return True
+        self._enqueue_urgent_parents()
         return False
-    early = early_fires(state)
-    if name not in scheduler.backlogs and (not early or passed >= early[-1]):
-        step.set_state(scheduler.states, name, replace(state, early=None))
-    return contains_fire(early, fire)
 
+    def enqueue_next(self) -> bool:
+        scheduler = self.scheduler
+        if self.in_order and scheduler.pending_adoptions:
+            return False
+        if due := scheduler.timeline.hand_out(self.now, in_order=self.in_order):
+            scheduler.enqueue(self._ticket(*due))
+        return due is not None
 
-@dataclass(slots=True)
-class _Turns:
-    """Fills one step with the fires in the lanes. In its turn, a job gets at most one record and one run."""
-
-    scheduler: SchedulerState
-    step: Step
-    now: TimeNs
-    is_adopting: bool
-    """Whether an edit waits for its adoption, so that the cursor must not move."""
-    parents: ParentThrottle
-    held_by: Bottleneck | None = None
-    cause: Obstacle | None = None
-    """What is noted for late fires, if the cluster is behind."""
-    is_sorted: bool = True
-    """Whether all due fires are in their lanes."""
-    overdue: dict[object, list[TimeNs]] = field(default_factory=dict[object, list[TimeNs]])
-    """The results of `_due_after`, which are the same for many jobs of a crowd."""
-
-    def take(self) -> Bottleneck | None:
-        """Decide fires while the step has room. If all that are left have to wait, return what for."""
+    def _enqueue_urgent_parents(self) -> None:
+        """Search a large burst once for the jobs that urgent jobs depend on. Nothing else sets them apart."""
         scheduler = self.scheduler
         timeline = scheduler.timeline
-        self.is_sorted = timeline.sort_due(self.now, MAX_SORTED_FIRES_PER_STEP, scheduler.is_urgent)
-        if not self.is_sorted:
-            timeline.sort_urgent_parents(self.now, scheduler.dependents, scheduler.is_urgent)
-        self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
-        timeline.open_lanes()
-        expired = timeline.expired(self._has_expired)
-        while timeline.waiting and self.step.has_room(3):
-            fire = self._next_in_turn()
-            if fire is not None:
-                timeline.turns += 1
-                scheduler.load.add_backlog_turn()
-                self._take_turn(fire, may_run=True)
-            elif (fire := next(expired, None)) is not None:
-                self._take_turn(fire, may_run=False)
-            else:
-                return self.held_by if self.is_sorted else None
-            timeline.sort_due(self.now, 1, scheduler.is_urgent)  # The job's next fire may be due, too.
-            if scheduler.load.is_overloaded and self._has_completed_second(fire):
-                break  # A rename waits for a step that ends with the last fire of its time.
-        return None
+        if not timeline.has_new_bulk(self.now):
+            return
+        for job in filter(None, map(scheduler.jobs.get, scheduler.dependents)):
+            if (fire := timeline.next_of(job.name)) is not None and fire <= self.now and scheduler.is_urgent(job):
+                scheduler.enqueue(self._ticket(job, fire))
 
-    def _next_in_turn(self) -> WaitingFire | None:
-        """Return the next fire that may run. Return None if all must wait, or if the turn goes to an expired fire."""
-        timeline = self.scheduler.timeline
-        if timeline.turns >= OLDEST_FIRE_INTERVAL_TURNS:
-            oldest = timeline.oldest()
-            may_run = not self._must_wait(oldest.job, False)
-            if may_run or self._has_expired(oldest):
-                timeline.turns = 0
-                return oldest if may_run else None
-        return timeline.front(self._must_wait, self._stuck_at)
+    def _ticket(self, job: Job, fire: TimeNs) -> Ticket:
+        source = "@at" if job.schedule.startswith("@at") else job.schedule  # One-time jobs differ only in their times.
+        return Ticket(job.name, Work.FIRE, source, fire, self.scheduler.timeline.claims[job.name])
 
-    def _stuck_at(self, job: Job) -> str:
-        """Return what keeps the job waiting, if that may not apply to the jobs behind it."""
-        if destination := self.scheduler.load.busy.stuck_destination(job):
-            return destination
-        return "its dependents" if self.parents.holds_fire(job, can_wait=True) else ""
-
-    def _has_completed_second(self, fire: WaitingFire) -> bool:
-        cursor = self.scheduler.cursor
-        head = self.scheduler.timeline.peek() if fire.position == (cursor.time, cursor.job) else None
-        return head is not None and head[0] // SECOND > cursor.time // SECOND
-
-    def _must_wait(self, job: Job, can_wait: bool) -> bool:
-        if can_wait and not self.is_sorted:  # An urgent fire may be among the rest.
-            return True
+    def decide(self, ticket: Ticket, *, may_run: bool) -> bool:
+        """Decide the ticket's fire. Unless it `may_run`, that is only possible if it needs no run any more."""
         scheduler = self.scheduler
-        load = scheduler.load
-        if self.parents.holds_fire(job, can_wait=can_wait):
-            self.held_by = load.busy.bottleneck or (Bottleneck.NODES if load.busy else Bottleneck.LEADER)
-            return True
-        congestion = load.busy if can_wait else load.swamped
-        if not congestion.affects(job, scheduler.candidates):
-            return False
-        if not can_wait and scheduler.is_important(job) and load.has_reserve(job, is_urgent=scheduler.is_urgent(job)):
-            return False
-        self.held_by = congestion.bottleneck or Bottleneck.NODES
-        return True
-
-    def _has_expired(self, waiting: WaitingFire) -> bool:
-        """Return whether the fire has become too late while it waited for other runs to end. It needs no run then, and
-        further waiting would hide the miss and keep the cursor from moving."""
-        scheduler = self.scheduler
-        (fire, _), job, schedule, _ = waiting
-        if not scheduler.load.busy.waits_for_runs_to_end(job) or self.now - fire <= catchup_window(job, schedule, fire):
-            return False
-        return scheduler.exclusions.decide(job, schedule, fire, self.now, scheduler.pause).reason is not None
-
-    def _take_turn(self, waiting: WaitingFire, *, may_run: bool) -> None:
-        scheduler = self.scheduler
-        (fire, name), job, schedule, _ = waiting
-        is_oldest = not self.is_adopting and scheduler.timeline.peek() == waiting.position
+        timeline = scheduler.timeline
+        name, fire = ticket.job, ticket.due
+        if timeline.next_of(name) != fire:
+            return True  # The job was edited or deleted.
+        job, schedule = timeline.definition(name)
+        is_early = contains_fire(early_fires(scheduler.state(name)), fire)
+        decisions, fires = (list[Decision](), [fire]) if is_early else self._decide(job, schedule, fire)
+        if not may_run and decisions and decisions[-1].reason is None:
+            del decisions[-1], fires[-1]
+            if not decisions:
+                return False
+        is_oldest = not scheduler.pending_adoptions and timeline.peek() == (fire, name)
         if is_oldest:
             self.step.cursor = scheduler.cursor = replace(scheduler.cursor, time=fire, job=name)
-        if _was_decided_early(scheduler, self.step, name, fire, passed=scheduler.cursor.decided_until(name)):
-            scheduler.timeline.put(job, schedule, fire)
-            return
-        decisions, fires = self._decide(job, schedule, fire)
-        if not may_run and decisions[-1].reason is None:
-            del decisions[-1], fires[-1]
-        scheduler.timeline.put(job, schedule, fires[-1])
-        if ahead := fires[1:] if is_oldest else fires:
+        timeline.put(job, schedule, fires[-1])
+        self._forget_passed(name)
+        if not is_early and (ahead := fires[1:] if is_oldest else fires):
             self._remember(name, ahead)
-        # A job that catches up all fires gets its runs in a row without going first, because the cursor follows it.
-        is_served = job.catchup.policy is CatchupPolicy.ALL and decisions[-1].reason is None
-        if decisions[0].reason in TOO_LATE_REASONS and scheduler.load.is_behind and not is_served:
-            scheduler.timeline.note_miss(name)
-        if decisions[-1].reason is None:
-            scheduler.timeline.note_run(name)
         for decision in decisions:
-            if may_run and scheduler.load.swamped.affects(job, scheduler.candidates):
-                scheduler.load.use_reserve(job, run_id_for(scheduler, decision), is_urgent=scheduler.is_urgent(job))
             apply_decision(scheduler, self.step, self._with_cause(decision), self.now)
+        if decisions:
+            self._update_claim(job, decisions)
+        if is_oldest and scheduler.load.is_overloaded and (head := timeline.peek()) is not None:
+            self.ends_step = head[0] // SECOND > fire // SECOND
+        return True
+
+    def _update_claim(self, job: Job, decisions: Sequence[Decision]) -> None:
+        """Let a job that has lost fires go first for some runs. So the jobs of a burst take turns, and need few records
+        of misses. A job that catches up all fires gets its runs in a row anyway."""
+        claims = self.scheduler.timeline.claims
+        claim = claims.pop(job.name, 0)
+        runs = decisions[-1].reason is None
+        is_served = runs and job.catchup.policy is CatchupPolicy.ALL
+        if decisions[0].reason in TOO_LATE_REASONS and self.cause is not None and not is_served:
+            claim = 0 if 0 < claim < RUNS_AFTER_MISS else max(claim + 1, RUNS_AFTER_MISS)
+        if runs:
+            claim = min(claim, RUNS_AFTER_MISS) - 1
+        if claim > 0:
+            claims[job.name] = claim
+
+    def _forget_passed(self, name: str) -> None:
+        """Forget the fires that were decided ahead of the cursor, if it has passed all of them."""
+        scheduler = self.scheduler
+        state = scheduler.state(name)
+        if state.early is not None and name not in scheduler.backlogs:
+            early = early_fires(state)
+            if not early or scheduler.cursor.decided_until(name) >= early[-1]:
+                self.step.set_state(scheduler.states, name, replace(state, early=None))
 
     def _decide(self, job: Job, schedule: Schedule, fire: TimeNs) -> tuple[list[Decision], list[TimeNs]]:
         """Return the decisions of a job's turn, and the fires that they cover.
@@ -254,7 +190,7 @@ class _Turns:
 
 @lru_cache(256)
 def _updated_early_fires(packed: bytes, passed: TimeNs, added: tuple[TimeNs, ...]) -> EarlyFires:
-    """The result is cached, because the jobs of a crowd have the same fires, and packing is slow."""
+    """The result is cached, because the jobs of a burst have the same fires, and packing is slow."""
     return EarlyFires(0, 0, pack_fires([*(fire for fire in unpack_fires(packed) if fire > passed), *added]))
 
 

@@ -5,8 +5,7 @@ runs in the store, so nothing leaks when a leader dies: a run is queued while it
 holds a slot while it is in flight and its executions name the concurrency group.
 
 A plan must not look at all of a long queue. So each job with queued runs is in one of three places: it is *to be
-checked*, it stands in the *line* for its concurrency groups or for a busy node, or it is *set aside* until its obstacle
-changes."""
+checked*, it stands in the *line* for its concurrency groups, or it is *set aside* until its obstacle changes."""
 
 import heapq
 from bisect import bisect_left, insort
@@ -24,20 +23,12 @@ PRIORITY_AGING_INTERVAL_NS = 600 * SECOND
 
 
 class _Place(NamedTuple):
-    """A job's place in the line for some concurrency groups or for a node. Its `rank` is valid until `ages_at`."""
+    """A job's place in the line for some concurrency groups. Its `rank` is valid until `ages_at`."""
 
     rank: tuple[int, int, int, str]
     job: str
     concurrency_groups: tuple[str, ...]
-    node: str
     ages_at: TimeNs
-
-
-def _leave_line[Key](lines: dict[Key, list[_Place]], key: Key, place: _Place) -> None:
-    line = lines[key]
-    del line[bisect_left(line, place)]
-    if not line:
-        del lines[key]
 
 
 class RunQueue:
@@ -52,8 +43,6 @@ class RunQueue:
         self.deadlines: list[tuple[TimeNs, str, int]] = []
         """A heap of (deadline, job, group) for runs that wait for a node. It may hold runs that have left the queue."""
         self.to_check: dict[str, None] = {}
-        self.throttled: dict[str, list[_Place]] = {}
-        """A sorted line for each busy node."""
         self._places: dict[str, _Place] = {}
         self._lines: dict[tuple[str, ...], list[_Place]] = {}
         """A sorted line for each combination of concurrency groups. Jobs that need no slot are under `()`."""
@@ -63,7 +52,7 @@ class RunQueue:
         self._for_past: dict[str, set[int]] = {}
         self._used_slots = Counter[str]()
         self._waiters = Counter[str]()
-        """How many jobs with queued runs need each concurrency group. Jobs that wait for a busy node don't count."""
+        """How many jobs with queued runs need each concurrency group."""
         self._counted: dict[str, tuple[str, ...]] = {}
         self._to_count: set[str] = set()
         """The jobs that `_waiters` lacks. They are counted on demand, because their definitions may still change."""
@@ -107,10 +96,10 @@ class RunQueue:
         self._to_count.add(job)
         if (place := self._places.pop(job, None)) is None:
             return
-        if place.node:
-            _leave_line(self.throttled, place.node, place)
-        else:
-            _leave_line(self._lines, place.concurrency_groups, place)
+        line = self._lines[place.concurrency_groups]
+        del line[bisect_left(line, place)]
+        if not line:
+            del self._lines[place.concurrency_groups]
 
     def check_aged(self, now: TimeNs) -> None:
         """Check the jobs whose priority has risen while they stood in line."""
@@ -123,7 +112,7 @@ class RunQueue:
         """Check all queued runs again, because nodes have joined, left or changed."""
         self.to_check = dict.fromkeys(self.by_job)
         self._to_count = set(self.by_job)
-        for index in (self.throttled, self._places, self._lines, self._waiters, self._counted):
+        for index in (self._places, self._lines, self._waiters, self._counted):
             index.clear()
         self.changed = True
 
@@ -131,28 +120,14 @@ class RunQueue:
         """Skip a job that was checked, until `check_again` or `nodes_changed`."""
         del self.to_check[job]
 
-    def throttle(self, job: Job, node: str, now: TimeNs) -> None:
-        """Let a job that was checked wait until the busy node has room for it."""
-        self._uncount(job.name)
-        insort(self.throttled.setdefault(node, []), self._assign_place(job, (), node, now))
-
-    def release_throttled(self, node: str, limit: int) -> None:
-        """Check the first `limit` jobs in the node's line."""
-        for place in self.throttled[node][:limit]:
-            self.check_again(place.job)
-
     def line_up(self, job: Job, concurrency_groups: tuple[str, ...], now: TimeNs) -> None:
         """Let a job that was checked wait for its turn at a slot in one of these groups."""
-        place = self._assign_place(job, concurrency_groups, "", now)
-        insort(self._lines.setdefault(concurrency_groups, []), place)
-        heapq.heappush(self._fronts, place)
-
-    def _assign_place(self, job: Job, concurrency_groups: tuple[str, ...], node: str, now: TimeNs) -> _Place:
         del self.to_check[job.name]
         ages_at = now + PRIORITY_AGING_INTERVAL_NS - (now - self.by_job[job.name][0]) % PRIORITY_AGING_INTERVAL_NS
         self._next_aging = min(self._next_aging, ages_at)
-        place = self._places[job.name] = _Place(self.rank(job, now), job.name, concurrency_groups, node, ages_at)
-        return place
+        place = self._places[job.name] = _Place(self.rank(job, now), job.name, concurrency_groups, ages_at)
+        insort(self._lines.setdefault(concurrency_groups, []), place)
+        heapq.heappush(self._fronts, place)
 
     def open_lines(self) -> None:
         """Find the lines that have a free slot. Call this in each plan, before `next_in_line`."""

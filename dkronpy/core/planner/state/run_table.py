@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.trial import is_trial
+from dkronpy.core.planner.admission.shares import Shares
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.values.units import TimeNs
@@ -21,21 +22,28 @@ class RunTable(dict[tuple[str, int], Run]):
         self._by_job: dict[str, set[int]] = {}
         self.in_flight: dict[str, set[int]] = {}
         """The groups of the runs that have started and not ended, by job."""
-        self.in_flight_count = 0
+        self.destinations = Shares()
+        """The runs in flight, by `destination_of` their jobs."""
+        self.waiting_dependents = Shares()
+        """The runs of dependent jobs that have yet to start, by parent. They count from the start of its run."""
         self.trials: set[str] = set()
         """The names of the trials in flight."""
         self.retries: list[tuple[TimeNs, ExecutionKey]] = []
         """A heap of retries with the time at which they are due."""
 
-    def add_run(self, run: Run) -> None:
+    @property
+    def in_flight_count(self) -> int:
+        return self.destinations.total
+
+    def add_run(self, run: Run, destination: str, dependents: int) -> None:
         self[run.job, run.group] = run
         self._by_job.setdefault(run.job, set()).add(run.group)
         if (placeholder := run.placeholder) is not None:
             self._queue.add(run.job, run.group, placeholder.not_before, for_past=placeholder.is_for_past)
         elif not run.is_complete:
-            groups = self.in_flight.setdefault(run.job, set())
-            self.in_flight_count += run.group not in groups
-            groups.add(run.group)
+            self.in_flight.setdefault(run.job, set()).add(run.group)
+            self.destinations.put((run.job, run.group), destination)
+            self.waiting_dependents.put((run.job, run.group), run.job, dependents)
             self._queue.acquire_slot(run.concurrency_group)
             if is_trial(run.job):
                 self.trials.add(run.job)
@@ -48,7 +56,8 @@ class RunTable(dict[tuple[str, int], Run]):
         groups = self.in_flight.get(run.job)
         if groups is None or run.group not in groups:
             return
-        self.in_flight_count -= 1
+        self.destinations.remove((run.job, run.group))
+        self.waiting_dependents.remove((run.job, run.group))
         self._queue.release_slot(run.concurrency_group)
         self._queue.check_again(run.job)
         groups.discard(run.group)

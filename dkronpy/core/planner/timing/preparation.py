@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.planner.timing.fires import compile_without_spread, next_fire, with_spread
-from dkronpy.core.planner.timing.lanes import LanedTimeline
+from dkronpy.core.planner.timing.timeline import FireTimeline
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.parser import depends_on_job
 from dkronpy.core.schedule.zones import Zone, default_zone
@@ -28,7 +28,7 @@ class PreparedTimeline:
     """A timeline that follows the jobs and the cursor without deciding anything."""
 
     def __init__(self) -> None:
-        self.timeline = LanedTimeline()
+        self.timeline = FireTimeline()
         self.dependents_and_shadows: dict[str, Job] = {}
         """The leader has indexes of these jobs, and must not have to search for them."""
         self._outdated = deque[str]()
@@ -45,13 +45,13 @@ class PreparedTimeline:
         position = cursor.time, cursor.job
         if self._zone is not default_zone() or position < self._position:  # A corrected clock moves the cursor back.
             self._zone = default_zone()
-            self.timeline = LanedTimeline()
+            self.timeline = FireTimeline()
             self.dependents_and_shadows.clear()
             self._outdated = deque(jobs)
         self._position = position
         yield from self._schedule_outdated(jobs, cursor)
         while (head := self.timeline.peek()) is not None and head <= position:
-            self.timeline.put(*self.timeline.take(head[1]), cursor.decided_until(head[1]))
+            self.timeline.put(*self.timeline.definition(head[1]), cursor.decided_until(head[1]))
             yield
 
     def _schedule_outdated(self, jobs: Mapping[str, Job], cursor: Cursor) -> Iterator[None]:

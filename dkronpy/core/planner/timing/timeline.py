@@ -11,11 +11,9 @@ from dkronpy.core.planner.timing.fires import next_fire
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import TimeNs
 
-MIN_BURST_FIRES: Final = 2000
-"""This many fires with the same time are a burst."""
-MAX_SIMILAR_FIRES: Final = 200
-"""When a burst has grown by this many fires of similar jobs, further ones belong to its bulk. That only
-affects the order in which due fires are found. Their lanes, which take longer to compute, decide which starts first."""
+MIN_BURST_FIRES: Final = 500
+"""This many fires with the same time are a burst. When it has grown by as many fires of similar jobs, further ones are
+its bulk. That only affects the order in which due fires enter the fair queue."""
 
 Position = tuple[TimeNs, str]
 """A fire's time and job, by which fires are ordered."""
@@ -44,7 +42,7 @@ class _FireHeap:
         if (names := self._names.get(time)) is None:
             self._names[time] = [job.name]
             heapq.heappush(self._times, time)
-        elif self._bulk and len(names) >= MIN_BURST_FIRES and self._count_similar(time, job) > MAX_SIMILAR_FIRES:
+        elif self._bulk and len(names) >= MIN_BURST_FIRES and self._count_similar(time, job) > MIN_BURST_FIRES:
             self._bulk.push(time, job)
         else:
             heapq.heappush(names, job.name)
@@ -69,6 +67,10 @@ class _FireHeap:
             self._similar_counts.pop(time, None)
         return None
 
+    def pop(self) -> None:
+        """Remove the position that `peek` has returned."""
+        heapq.heappop(self._names[self._times[0]])
+
 
 class FireTimeline:
     """The next fire of every job, ordered by time and job."""
@@ -78,6 +80,11 @@ class FireTimeline:
         self._bulk = _FireHeap(self._entries)
         """The bulk of each burst is kept apart, because finding the other fires among it would take seconds."""
         self._ordinary = _FireHeap(self._entries, self._bulk)
+        self._enqueued = _FireHeap(self._entries)
+        """The fires that wait in the fair queue."""
+        self._bulk_seen_at: TimeNs = 0
+        self.claims = Counter[str]()
+        """The `Ticket.claim` of each job's fires."""
 
     def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
         """Schedule the job by this definition, from its first fire after `after`."""
@@ -96,22 +103,41 @@ class FireTimeline:
 
     def remove(self, name: str) -> None:
         self._entries.pop(name, None)
+        self.claims.pop(name, None)
 
     def peek(self) -> Position | None:
-        """Return the next fire."""
-        ordinary = self._ordinary.peek()
-        bulk = self._bulk.peek()
-        return min(ordinary, bulk) if ordinary and bulk else ordinary or bulk
+        """Return the oldest undecided fire."""
+        return min(filter(None, (self._ordinary.peek(), self._bulk.peek(), self._enqueued.peek())), default=None)
 
-    def find_due(self, now: TimeNs) -> Position | None:
-        """Return the oldest due fire, but one from the bulk of a burst only if no other is due."""
+    def is_due(self, now: TimeNs) -> bool:
+        head = self.peek()
+        return head is not None and head[0] <= now
+
+    def next_of(self, name: str) -> TimeNs | None:
+        entry = self._entries.get(name)
+        return None if entry is None else entry.fire
+
+    def hand_out(self, now: TimeNs, *, in_order: bool) -> tuple[Job, TimeNs] | None:
+        """Return a due fire for the fair queue. `in_order`, that is the oldest undecided one, unless it is there
+        already. Otherwise, the bulk of a burst comes after all other due fires."""
+        oldest = self.peek() if in_order else None
         for heap in (self._ordinary, self._bulk):
-            if (position := heap.peek()) is not None and position[0] <= now:
-                return position
+            if (position := heap.peek()) is not None and position[0] <= now and oldest in (None, position):
+                heap.pop()
+                job = self._entries[position[1]].job
+                self._enqueued.push(position[0], job)
+                return job, position[0]
         return None
 
-    def take(self, name: str) -> tuple[Job, Schedule]:
-        """Remove a job's next fire. The job has no further fires until it is `put` again."""
+    def has_new_bulk(self, now: TimeNs) -> bool:
+        """Return whether the bulk of a burst has come due since the last call that returned True."""
+        head = self._bulk.peek()
+        is_new = head is not None and self._bulk_seen_at < head[0] <= now
+        if is_new:
+            self._bulk_seen_at = now
+        return is_new
+
+    def definition(self, name: str) -> tuple[Job, Schedule]:
+        """Return what the job is scheduled by. Its fire stays until the job is `put` again."""
         entry = self._entries[name]
-        entry.fire = None
         return entry.job, entry.schedule

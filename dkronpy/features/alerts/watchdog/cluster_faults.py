@@ -7,11 +7,13 @@ from datetime import UTC, datetime
 from typing import Final
 
 from dkronpy.api.runs.explain_words import user_name
+from dkronpy.cluster.metrics import LeaderView
 from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.faults import ClusterCheck, Fault, RaisedBy
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import OWNER_CHANNEL
-from dkronpy.core.planner.state.load import OVERLOADED_AFTER_NS, Bottleneck
+from dkronpy.core.planner.admission.fair_queue import Work
+from dkronpy.core.planner.admission.load import OVERLOADED_AFTER_NS, Bottleneck
 from dkronpy.core.planner.timing.calendars import HOLIDAY_NOTICE_DAYS, describe_missing_holidays
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, SECOND, TimeNs, format_approximate_duration
@@ -171,20 +173,25 @@ def behind_faults(host: FeatureHost) -> FaultsByAlarm:
     lead = host.metrics.leader_view
     if lead is None or (bottleneck := lead.bottleneck) is None:
         return {}
-    if (throttled_seconds := lead.throttling_seconds) > lead.lag_seconds:
-        duration = format_approximate_duration(throttled_seconds)
-        amount = f"Queued runs have been waiting for busy nodes for {duration}."
-    elif lead.lag_seconds < OVERLOADED_AFTER_NS / SECOND and (waiting := lead.scheduler.triggers.burst.size):
-        amount = f"A burst of triggered runs is due, with {waiting:,} yet to start."
-    elif lead.lag_seconds < OVERLOADED_AFTER_NS / SECOND and (waiting := len(lead.scheduler.due_retries)):
-        amount = f"A burst of retries is due, with {waiting:,} yet to start."
-    else:
-        amount = f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."
     effect = "Urgent jobs and higher priorities go first. Other runs start late, or are recorded as missed."
-    is_full = bottleneck is Bottleneck.NODES and lead.scheduler.load.has_too_many_runs
-    details = f"{amount} {_TOO_MANY_RUNS_ADVICE if is_full else _BOTTLENECK_ADVICE[bottleneck]} {effect}"
+    is_full = bottleneck is Bottleneck.NODES and lead.scheduler.admission.has_too_many_runs
+    advice = _TOO_MANY_RUNS_ADVICE if is_full else _BOTTLENECK_ADVICE[bottleneck]
+    details = f"{_describe_waiting_work(lead)} {advice} {effect}"
     title = "The cluster is behind: more runs are due than it can start."
     return {BEHIND_ALARM: Fault(title, details, BEHIND_ALARM_DELAY_SECONDS, updates_alarm=True)}
+
+
+def _describe_waiting_work(lead: LeaderView) -> str:
+    scheduler = lead.scheduler
+    if lead.lag_seconds < OVERLOADED_AFTER_NS / SECOND:
+        if scheduler.waiting.sizes[Work.QUEUED_RUN]:
+            duration = format_approximate_duration((lead.now() - scheduler.load.since) / SECOND)
+            return f"Queued runs have been waiting for busy nodes for {duration}."
+        if waiting := sum(len(line.groups) for lines in scheduler.triggers.lines.values() for line in lines.values()):
+            return f"A burst of triggered runs is due, with {waiting:,} yet to start."
+        if waiting := scheduler.waiting.sizes[Work.RETRY]:
+            return f"A burst of retries is due, with {waiting:,} yet to start."
+    return f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."
 
 
 def deletion_faults(host: FeatureHost) -> FaultsByAlarm:

@@ -8,7 +8,7 @@ import pytest
 from dkronpy.cluster.leader.output_backlogs import REPORT_LIFETIME_SECONDS, OutputBacklogs
 from dkronpy.core.model.nodes.messages import ExecutionEnded, OutputPart, OutputStored
 from dkronpy.core.model.runs.execution import ExecutionState
-from dkronpy.core.planner.state.load import MAX_WAITING_OUTPUTS
+from dkronpy.core.planner.admission.load import MAX_WAITING_OUTPUTS
 from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.storage.history.contract import HistoryError
 from tests.support.virtual_time import on_virtual_clocks
@@ -21,7 +21,7 @@ OTHER_KEY = "other", 1, 1, "n1"
 async def is_busy_after(bench, session, waiting, seconds=1):
     bench.leader.sessions.receive(session, OutputPart(OTHER_KEY, 0, b"x", waiting))
     await asyncio.sleep(seconds)
-    return "n1" in bench.leader._scheduler.load.busy.nodes
+    return "n1" in bench.leader._scheduler.load.busy_nodes
 
 
 @on_virtual_clocks

@@ -65,7 +65,8 @@ def take_over(mirror, prepared):
     state = SchedulerState(take_snapshot(mirror, {}, now), epoch=1, rng=random.Random(1), now=now, prepared=prepared)
     fires = []
     while (head := state.timeline.peek()) is not None:
-        fires.append((head, state.timeline.take(head[1])[0]))
+        fires.append((head, state.timeline.definition(head[1])[0]))
+        state.timeline.remove(head[1])
     return fires, state.dependents, state.shadows, state.cursor
 
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Pause
-from dkronpy.core.planner.state.load import Bottleneck
+from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.values.units import DAY
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.watchdog.cluster_faults import (
@@ -26,9 +26,7 @@ def of_cluster(
 ) -> dict[str, str]:
     mirror = SimpleNamespace(drains=drained, pause=pause and Versioned(pause, 1), table=lambda _: {})
     mirror.compiler = SimpleNamespace(exclusions=SimpleNamespace(records={}))
-    lead = SimpleNamespace(
-        history_unavailable_seconds=lambda: history_away, bottleneck=bottleneck, throttling_seconds=0, lag_seconds=75
-    )
+    lead = SimpleNamespace(history_unavailable_seconds=lambda: history_away, bottleneck=bottleneck, lag_seconds=75)
     lead.count_waiting_deletions = lambda: deletions
     lead.scheduler = SimpleNamespace(load=SimpleNamespace(has_too_many_runs=False))
     metrics = SimpleNamespace(leader_view=lead)

@@ -3,8 +3,8 @@
 A fire is a time at which a job is due, and the cursor marks up to which fire the leader has decided. Before the leader
 adopts an edit, it must decide the job's backlog: its past fires that have no outcome yet."""
 
-from collections import defaultdict, deque
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections import deque
+from collections.abc import Container, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Sweep
+from dkronpy.core.planner.admission.fair_queue import Rank
 from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.state.state_table import StateTable
 from dkronpy.core.planner.timing.backlog import (
@@ -24,8 +25,8 @@ from dkronpy.core.planner.timing.backlog import (
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import is_follow_up, next_fire, with_spread
-from dkronpy.core.planner.timing.lanes import LanedTimeline
 from dkronpy.core.planner.timing.preparation import PreparedTimeline, compile_or_log
+from dkronpy.core.planner.timing.timeline import FireTimeline
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.zones import default_zone
@@ -58,12 +59,13 @@ class JobDefinitions:
         self.states = StateTable.of(states)
         self.dependents: dict[str, set[str]] = {}
         """Dependent jobs by parent, according to their `current` definitions."""
-        self.timeline = LanedTimeline()
+        self.timeline = FireTimeline()
         self.backlogs: dict[str, JobBacklog] = {}
         self.edited: dict[str, JobBacklog] = {}
         """Those of the `backlogs` that have edits."""
-        self.preferred_backlogs: deque[str] = deque()
-        """The jobs that catch up first after downtime, in order."""
+        self.pending_adoptions: set[str] = set()
+        """The `edited` jobs that are not new. While there are any, the cursor must not move: an adoption knows which
+        fires are decided because the adopted definition was scheduled up to the cursor."""
         self.newly_edited: dict[str, None] = {}
         """The jobs whose newest edits the planner has yet to look at."""
         self.upcoming_edits: dict[str, deque[Edit]] = {}
@@ -95,6 +97,9 @@ class JobDefinitions:
     def is_urgent(self, job: Job) -> bool:
         """Return whether the job is urgent, or is needed by an urgent job that its parents can still start."""
         return is_urgent(job, self._unfinished_job, self.dependents)
+
+    def rank(self, job: Job) -> Rank:
+        return Rank(not self.is_urgent(job), -job.priority)
 
     def is_important(self, job: Job) -> bool:
         return job.priority > 0 or self.is_urgent(job)
@@ -250,14 +255,24 @@ class JobDefinitions:
             until = now if adoption is None else max(now, adoption.since)
             while edits and self.next_edit_time(name) <= until:
                 self._update_dependents(self.current(name), edits[0].job)
-                backlog = self.backlogs.setdefault(name, JobBacklog(self.jobs.get(name), []))
+                backlog = self.backlogs.get(name) or JobBacklog(self.jobs.get(name), [])
                 backlog.edits.append(edits.popleft())
-                self.edited[name] = backlog
+                self.set_backlog(name, backlog)
                 self.newly_edited[name] = None
-                # The adoption decides the old definition's remaining fires, so the timeline must not.
-                self.timeline.remove(name)
             if not edits:
                 del self.upcoming_edits[name]
+
+    def set_backlog(self, name: str, backlog: JobBacklog) -> None:
+        """Note a backlog that has edits."""
+        self.backlogs[name] = self.edited[name] = backlog
+        if backlog.adopted is not None:
+            self.pending_adoptions.add(name)
+        self.timeline.remove(name)  # The adoption decides the old definition's remaining fires.
+
+    def remove_backlog(self, name: str) -> None:
+        del self.backlogs[name]
+        self.edited.pop(name, None)
+        self.pending_adoptions.discard(name)
 
     def has_future_edits(self, now: TimeNs) -> bool:
         """Return whether a server whose clock is ahead of the others' has written an edit."""
@@ -268,12 +283,6 @@ class JobDefinitions:
         upcoming = self.upcoming_edits.get(name, ())
         return name in self.backlogs or any(edit.since <= at or name not in self.jobs for edit in upcoming)
 
-    @property
-    def has_pending_adoption(self) -> bool:
-        """Whether an edit of a scheduled job waits for its adoption. Meanwhile the cursor must not move: the adoption
-        knows which fires are decided because the adopted definition was scheduled up to the cursor."""
-        return any(backlog.adopted is not None for backlog in self.edited.values())
-
     def create_sweep(self, horizon: TimeNs) -> Iterator[None]:
         """Move the fires before the horizon into a `Sweep`, and create the backlogs of the jobs that have such fires.
 
@@ -281,7 +290,7 @@ class JobDefinitions:
         has_older_sweeps = bool(self.cursor.sweeps)
         overdue: list[Job] = []
         while (head := self.timeline.peek()) is not None and head[0] < horizon:
-            job, schedule = self.timeline.take(head[1])
+            job, schedule = self.timeline.definition(head[1])
             self.timeline.put(job, schedule, horizon - 1)
             overdue.append(job)
             yield
@@ -289,23 +298,11 @@ class JobDefinitions:
             # The cursor (horizon, "") leaves the fires at the horizon itself to the timeline.
             sweep = Sweep(self.cursor.time, self.cursor.job, horizon - 1)
             self.cursor = replace(self.cursor, time=horizon, job="", sweeps=(*self.cursor.sweeps, sweep))
-        yield from self._create_backlogs(self.jobs.values() if has_older_sweeps else overdue)
-
-    def _create_backlogs(self, jobs: Iterable[Job]) -> Iterator[None]:
-        """Give the jobs with fires in the sweeps a backlog, and prefer important jobs. Before those come the jobs that
-        have stayed on time by overtaking the cursor, because they only need a note that their fires are decided."""
-        preferred = defaultdict[tuple[bool, bool, int], list[str]](list)
-        for job in jobs:
+        for job in self.jobs.values() if has_older_sweeps else overdue:
             self.backlogs[job.name] = JobBacklog(job, [])
-            if spans := self.backlog_spans(job.name, ()):
-                is_late = spans[-1].already_decided is None
-                if not is_late or self.is_important(job):
-                    preferred[is_late, not self.is_urgent(job), -job.priority].append(job.name)
-            else:
+            if not self.backlog_spans(job.name, ()):
                 del self.backlogs[job.name]
             yield
-        for rank in sorted(preferred):
-            self.preferred_backlogs += preferred[rank]
 
 
 def find_renewal(adopted: Job | None, edits: Sequence[Edit]) -> TimeNs | None:

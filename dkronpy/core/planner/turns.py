@@ -1,0 +1,80 @@
+"""Fills the rest of a step with the work that is due, one turn of the fair queue after another."""
+
+from typing import Final
+
+from dkronpy.core.planner.admission.control import Verdict
+from dkronpy.core.planner.admission.fair_queue import Rank, Ticket, Work
+from dkronpy.core.planner.admission.load import Bottleneck
+from dkronpy.core.planner.adoption import catch_up
+from dkronpy.core.planner.backfills import start_backfill_run
+from dkronpy.core.planner.due.attempts import start_retry
+from dkronpy.core.planner.due.fires import DueFires
+from dkronpy.core.planner.queued import start_queued_run
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.step import MAX_TICKETS_PER_STEP, Step
+from dkronpy.core.planner.triggers import start_trigger
+
+_START: Final = {
+    Work.TRIGGER: start_trigger,
+    Work.RETRY: start_retry,
+    Work.QUEUED_RUN: start_queued_run,
+    Work.BACKLOG: catch_up,
+    Work.BACKFILL: start_backfill_run,
+}
+"""Each does a ticket's work, and enqueues the job's next. Unless it `may_run`, it only does what needs no new run, such
+as recording a miss. It returns False if the ticket has to go on waiting."""
+
+
+def take_turns(scheduler: SchedulerState, step: Step) -> None:
+    """Serve the queue while the step has room, and note what the remaining work waits for."""
+    queue = scheduler.waiting
+    for _ in range(MAX_TICKETS_PER_STEP):
+        if (ticket := queue.pop_deferred(scheduler.now)) is None:
+            break
+        queue.push(scheduler.flow_of(ticket), ticket, scheduler.now)
+    queue.open_flows()
+    fires = DueFires(scheduler, step)
+    has_all_fires = fires.enqueue()
+    held_by = _serve(scheduler, step, fires)
+    # Backlogs and backfills are late by nature, so they don't make the cluster count as behind.
+    is_late = any(queue.sizes[work] for work in (Work.TRIGGER, Work.RETRY, Work.QUEUED_RUN))
+    has_leftovers = is_late or scheduler.timeline.is_due(scheduler.now)
+    scheduler.load.finish_step(has_leftovers=has_leftovers, held_by=held_by if has_all_fires else None)
+
+
+def _serve(scheduler: SchedulerState, step: Step, fires: DueFires) -> Bottleneck | None:
+    """Return what the remaining tickets wait for, or None if the next step can go on at once."""
+    queue = scheduler.waiting
+    held_by = None
+    turns = 0
+    while (turn := queue.peek()) is not None:
+        if turns == MAX_TICKETS_PER_STEP or not step.has_room(4) or fires.ends_step:
+            return None
+        flow, ticket, rank = turn
+        verdict = _admit_ticket(scheduler, ticket, rank)
+        if isinstance(verdict, Bottleneck):
+            queue.close(flow)
+            held_by = held_by or verdict
+            continue
+        turns += 1
+        since = queue.pop(flow)
+        may_run = verdict is Verdict.ADMITTED
+        if ticket.work is Work.FIRE:
+            is_done = fires.decide(ticket, may_run=may_run)
+        else:
+            is_done = _START[ticket.work](scheduler, step, ticket, may_run=may_run)
+        if not is_done:
+            queue.defer(ticket, since, scheduler.now)
+        fires.enqueue_next()
+    return held_by or (Bottleneck.NODES if queue.deferred else None)
+
+
+def _admit_ticket(scheduler: SchedulerState, ticket: Ticket, rank: Rank) -> Verdict | Bottleneck:
+    job = scheduler.known_job(ticket.job)
+    if job is None:
+        return Verdict.ADMITTED  # It was deleted, so nothing will run.
+    if ticket.work is not Work.RETRY:
+        return scheduler.admit(job, rank)
+    # A retry's run is in flight already. If its node is absent, it must count as dispatched, so that it can be lost.
+    node = ticket.source[3]
+    return (node in scheduler.spools and scheduler.load.find_bottleneck([node], 1, rank.importance)) or Verdict.ADMITTED
