@@ -98,15 +98,15 @@ class Watched(World):
     def cut_off(self, name: str) -> SimulatedNode:
         """Take a node away, and return it for `reconnect`."""
         assert self.scheduler is not None
-        del self.scheduler.spools[name]
+        del self.scheduler.nodes.spools[name]
         node = self.nodes.pop(name)
-        self.scheduler.members = self.members()
+        self.scheduler.nodes.members = self.members()
         return node
 
     def reconnect(self, node: SimulatedNode) -> None:
         assert self.scheduler is not None
         self.nodes[node.name] = node
-        self.scheduler.members = self.members()
+        self.scheduler.nodes.members = self.members()
         self._attach(node)
 
 

@@ -268,8 +268,8 @@ class World:
         )
         self._last_takeover = dict(store.jobs), store.cursor or scheduler.cursor
         self.add_features(scheduler)
-        scheduler.members = self.members()
-        scheduler.drained = self.drained
+        scheduler.nodes.members = self.members()
+        scheduler.nodes.drained = self.drained
         self.scheduler = scheduler
         for execution in scheduler.unarchived:
             self._archive(execution)
@@ -356,7 +356,7 @@ class World:
             for key, ended in node.ended.items()
             if key not in node.recorded
         ]
-        spool = self.scheduler.spools[node.name] = f"spool-{node.name}"
+        spool = self.scheduler.nodes.spools[node.name] = f"spool-{node.name}"
         self.scheduler.inbox.inventories.append((node.name, Inventory(spool, tuple(runs), limits=node.limits)))
 
     # ---- time

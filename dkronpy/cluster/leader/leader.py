@@ -99,8 +99,8 @@ class Leader:
             secret=resources.catalog.secrets.read_value,
             renames=resources.mirror.past_renames,
         )
-        scheduler.spools = self.sessions.spools
-        scheduler.ephemeral_retention = resources.settings().retention_ephemeral
+        scheduler.nodes.spools = self.sessions.spools
+        scheduler.purges.ephemeral_retention = resources.settings().retention_ephemeral
         quantiles = resources.metrics.job_renderer.quantiles
         self._statistics = StatisticsWriter(history, quantiles, scheduler.jobs, scheduler.states, self._on_folded)
         self._deletions = DeletionQueue(resources, scheduler.inbox, self._statistics, self._history, self._wake.set)
@@ -209,9 +209,9 @@ class Leader:
             if (wait := self._until_next_fire(self.sessions.seconds_left_for_starts())) > 0:
                 await wait_for_event(self._wake, wait)
                 continue
-            scheduler.members = resources.members()
-            scheduler.suspected = resources.suspected()
-            scheduler.drained = resources.mirror.drains.keys()
+            scheduler.nodes.members = resources.members()
+            scheduler.nodes.suspected = resources.suspected()
+            scheduler.nodes.drained = resources.mirror.drains.keys()
             # Sessions may change during the commit. A dispatch must only go to the session that it was planned for.
             sessions = self.sessions.current()
             for node, inventory in scheduler.inbox.inventories:

@@ -137,7 +137,7 @@ class LeaderGauges(Collector):
             return
         scheduler = leader.scheduler
         waiting = sum(map(len, scheduler.queue.by_job.values()))
-        retries = len(scheduler.runs.retries) + scheduler.waiting.sizes[Work.RETRY]
+        retries = len(scheduler.runs.retries) + scheduler.fair_queue.sizes[Work.RETRY]
         unavailable = leader.history_unavailable_seconds()
         for name, help_text, value in (
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag_seconds),

@@ -1,9 +1,8 @@
 """Adopts edits of jobs: switches the leader to a job's new definition, or removes a deleted job.
 
-The leader sees an edit some time after it was made. So it first decides the job's past fires (scheduled times), each by
-the definition that applied at that time. All changes go into a step, which is one commit of limited size."""
+The leader sees an edit some time after it was made. So it first decides the job's past fires, each by
+the definition that applied at that time."""
 
-import heapq
 from collections.abc import Sequence
 from itertools import islice, pairwise, zip_longest
 
@@ -27,8 +26,6 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 TRIAL_RETENTION_NS = 600 * SECOND
 """How long the result of a trial run can be read."""
-MAX_EXPIRIES_PER_STEP = 2000
-"""After an outage, the results of all finished one-time jobs have expired. Handling them at once would delay runs."""
 _MAX_DECISIONS_PER_PORTION = 20
 
 
@@ -87,7 +84,7 @@ def _decide_portion(
     limit = min(step.max_changes - step.changes - 1, _MAX_DECISIONS_PER_PORTION if may_run else 1)
     decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit)
     if was_slow_to_count(span, decisions):
-        scheduler.waiting.close(scheduler.flow_of(ticket))
+        scheduler.fair_queue.close(scheduler.flow_of(ticket))
     if decisions and decisions[0].reason is None and not may_run:
         return False
     for decision, following in zip_longest(decisions, decisions[1:]):
@@ -148,7 +145,7 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
         scheduler.forget(name)
     else:
         scheduler.adopt(newest)
-    if deletions or name in scheduler.kept_results:
+    if deletions or name in scheduler.purges.kept:
         scheduler.plan_purge(name, state)
     scheduler.remove_backlog(name)
     if later_edits := backlog.edits[len(edits) :]:
@@ -168,8 +165,7 @@ def _apply_shadow_changes(state: JobState, definitions: Sequence[Job | None]) ->
             state = replace(state, shadow_until=new.since)
         if state.figures.changes:
             # The history's copy of the statistics has the shadow flag, and is only rewritten if this number grows.
-            figures = replace(state.figures, changes=state.figures.changes + 1)
-            state = replace(state, figures=figures)
+            state = replace(state, figures=replace(state.figures, changes=state.figures.changes + 1))
     return state
 
 
@@ -181,23 +177,13 @@ def _parent_conditions(job: Job | None) -> object:
 
 def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Delete the histories of deleted jobs that have no runs left, then their states."""
-    kept = scheduler.kept_results
-    postponed = scheduler.postponed_purges
-    for _ in range(MAX_EXPIRIES_PER_STEP):
-        if not kept or next(iter(kept.values())) + scheduler.ephemeral_retention > now:
-            break
-        name, until = kept.popitem(last=False)
-        scheduler.purging[name] = until
-    while scheduler.purge_times and scheduler.purge_times[0][0] <= now:
-        _, name = heapq.heappop(scheduler.purge_times)
-        scheduler.resume_purge(name)
-    for name, until in list(scheduler.purging.items()):
+    scheduler.purges.advance(now)
+    for name, until in list(scheduler.purges.due.items()):
         state = scheduler.state(name)
         last_fire = max((fires[-1] for fires in (state.settled, early_fires(state)) if fires), default=None)
         if last_fire is not None and last_fire + MAX_EDIT_DELAY_NS > now:
             # A new job of this name may still arrive, and must not repeat these fires.
-            postponed[name] = scheduler.purging.pop(name)
-            heapq.heappush(scheduler.purge_times, (last_fire + MAX_EDIT_DELAY_NS, name))
+            scheduler.purges.postpone(name, until, resume_at=last_fire + MAX_EDIT_DELAY_NS)
             continue
         if name not in scheduler.jobs and state.told is not None and state.told.after.heard:
             continue  # The alerts need the state to close the job's open incidents.
@@ -207,13 +193,13 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
             until = max(until, last_fire)  # These fires ran early, or before the leader saw the deletion.
         if all(min(run.group, run.decided_at) > until for run in scheduler.runs.of_job(name)):
             step.purge.append((name, until))
+            del scheduler.purges.due[name]
         else:
-            postponed[name] = until
-        del scheduler.purging[name]
+            scheduler.purges.postpone(name, until)
     while scheduler.inbox.purged and step.has_room(1):
         name, until = scheduler.inbox.purged.popleft()
         state = scheduler.states.get(name)
-        if state is None or state.purge > until or scheduler.purge_until(name) is not None:
+        if state is None or state.purge > until or scheduler.purges.until(name) is not None:
             continue  # The job has been deleted again, and that purge will be reported too.
         scheduler.digest_positions.pop(name, None)
         if name in scheduler.jobs or name in scheduler.backlogs or name in scheduler.upcoming_edits:

@@ -1,4 +1,4 @@
-"""Selects and starts backfills, which run a job's past fires (scheduled times) at a user's request."""
+"""Selects and starts backfills, which run a job's past fires at a user's request."""
 
 from bisect import bisect_left
 from collections import defaultdict
@@ -176,7 +176,7 @@ def check_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if is_exhausted and not _count_in_flight(scheduler, name):
             progress = replace(progress, ended=now)
             del scheduler.backfills[name]
-        elif Ticket(name, Work.BACKFILL, name) not in scheduler.waiting and _next_fire(scheduler, job) is not None:
+        elif Ticket(name, Work.BACKFILL, name) not in scheduler.fair_queue and _next_fire(scheduler, job) is not None:
             scheduler.enqueue(Ticket(name, Work.BACKFILL, name))
         if progress != old_progress:
             step.set_state(scheduler.states, name, replace(scheduler.state(name), backfill=progress))

@@ -1,6 +1,4 @@
-"""Handles the end of a run: triggers the jobs that depend on it, and removes it from the store.
-
-The changes go into a step, which is one commit of limited size."""
+"""Handles the end of a run: triggers the jobs that depend on it, and removes it from the store."""
 
 from collections.abc import Collection, Iterator, Sequence
 
@@ -23,7 +21,7 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
     """Remove a run that is no longer needed. An ephemeral job that has succeeded is only deleted now, because the
     reports about its run need its definition."""
     scheduler.runs.remove_run(run.job, run.group)
-    scheduler.resume_purge(run.job)
+    scheduler.purges.resume(run.job)
     step.drop_run(run.job, run.group)
     was_awaited = run.may_have_run or scheduler.state(run.job).has_earlier_work(run.first.fire)
     if was_awaited and scheduler.may_delete_itself(run.job):

@@ -1,6 +1,6 @@
 """Tracks external jobs, which another scheduler starts and whose hosts report the runs.
 
-Each fire (scheduled time) of such a job waits in the run queue as a placeholder, and is missed if no report arrives. A
+Each fire of such a job waits in the run queue as a placeholder, and is missed if no report arrives. A
 reported run replaces the placeholder of its fire. If it matches no fire, it counts as a manual run."""
 
 from functools import partial
@@ -15,7 +15,8 @@ from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.dependents import remove_from_store
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.scheduler_state import EXTERNAL_RUN_RETENTION_NS, SchedulerState
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.host_reports import EXTERNAL_RUN_RETENTION_NS
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
@@ -67,8 +68,8 @@ def is_reported(scheduler: SchedulerState, name: str, fire: TimeNs) -> bool:
 def apply_reports(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Apply what hosts have reported, while the step has room. A report waits until the fires before it are decided."""
     postponed: list[tuple[str, str]] = []
-    while scheduler.new_reports and step.has_room(4):
-        name, id = scheduler.new_reports.popleft()
+    while scheduler.reports.unhandled and step.has_room(4):
+        name, id = scheduler.reports.unhandled.popleft()
         report = scheduler.reports.get((name, id))
         if report is None:
             continue
@@ -76,7 +77,7 @@ def apply_reports(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             postponed.append((name, id))
         else:
             _apply_report(scheduler, step, name, id, report, now)
-    scheduler.new_reports.extendleft(reversed(postponed))
+    scheduler.reports.unhandled.extendleft(reversed(postponed))
 
 
 def _apply_report(scheduler: SchedulerState, step: Step, name: str, id: str, report: HostReport, now: TimeNs) -> None:
@@ -87,7 +88,7 @@ def _apply_report(scheduler: SchedulerState, step: Step, name: str, id: str, rep
             _delete_report(scheduler, step, name, id)
             return
         if not report.host:  # Only output has arrived so far.
-            scheduler.external_run_checks.append((now + EXTERNAL_RUN_RETENTION_NS, name, report.group, id))
+            scheduler.reports.check_later(name, report.group, id, now)
             return
         run = _add_reported_run(scheduler, step, job, id, report, now)
     execution = run.first
@@ -199,8 +200,8 @@ def early_start_allowance(schedule: Schedule | None, job: Job, started: TimeNs) 
 
 def check_external_runs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Mark overdue external runs as lost, and remove finished ones once no further report is expected."""
-    while scheduler.external_run_checks and scheduler.external_run_checks[0][0] <= now and step.has_room(4):
-        _, name, group, id = scheduler.external_run_checks.popleft()
+    while scheduler.reports.checks and scheduler.reports.checks[0][0] <= now and step.has_room(4):
+        _, name, group, id = scheduler.reports.checks.popleft()
         run = scheduler.runs.get((name, group))
         if run is None:
             report = scheduler.reports.get((name, id))
@@ -216,7 +217,7 @@ def check_external_runs(scheduler: SchedulerState, step: Step, now: TimeNs) -> N
                 continue
         elif (execution := run.first).reported and (error := _lost_reason(scheduler, execution, now)):
             scheduler.inbox.lost.append((execution.key, error))
-        scheduler.external_run_checks.append((now + EXTERNAL_RUN_RETENTION_NS, name, group, id))
+        scheduler.reports.check_later(name, group, id, now)
 
 
 def _may_leave_store(scheduler: SchedulerState, run: Run, now: TimeNs) -> bool:

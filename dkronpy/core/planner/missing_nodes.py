@@ -1,7 +1,7 @@
 """Finds the nodes for a run. If there are none, decides how long the run waits and what is recorded in the end.
 
 A run waits for its job's `wait_for_target`. Without that, it waits only for a matching node that is expected back, and
-only until the job's catch-up window ends. The catch-up policy applies to fires (scheduled runs), not to triggers.
+only until the job's catch-up window ends. The catch-up policy applies to fires, not to triggers.
 
 If only some of its nodes are away, a run starts on the others. Each absent node gets an execution that stays unsent for
 just as long, so that every node has an outcome."""
@@ -65,7 +65,7 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
     """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size.
     A rerun that names its nodes needs all of them."""
     try:
-        matches = scheduler.candidates.for_job(job)
+        matches = scheduler.nodes.candidates.for_job(job)
     except ValueError as error:
         # Tags are checked when a job is written. A job that entered the store another way must not stop the plan.
         return [], Blocker(Reason.NO_TARGET, f"tags: {error}")
@@ -77,11 +77,13 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
         if away := [node for node in nodes if node not in matches.in_session]:
             return [], Blocker(Reason.NO_TARGET, absent_nodes=away)
     elif matches.has_choice:
-        nodes = matches.pick(scheduler.rng, scheduler.deprioritized_nodes(job.name) | scheduler.load.busy_nodes)
+        nodes = matches.pick(
+            scheduler.rng, scheduler.nodes.deprioritized(job.name, scheduler.now) | scheduler.load.busy_nodes
+        )
     else:
         nodes = matches.pick(scheduler.rng)
     if not nodes:
-        away = matches.absent_labels or unknown_last_node(scheduler.state(job.name), scheduler.candidates)
+        away = matches.absent_labels or unknown_last_node(scheduler.state(job.name), scheduler.nodes.candidates)
         return [], Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing), away)
     if len(nodes) > (max_nodes := _max_nodes(job, run, nodes)):
         detail = f"{len(nodes)} nodes match; a run can have at most {max_nodes}"
@@ -100,14 +102,14 @@ def _max_nodes(job: Job, run: Execution | None, nodes: Sequence[str]) -> int:
 
 def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picked: Sequence[str]) -> list[str]:
     """Return the absent nodes that a run needs in addition to those that `find_nodes` has picked."""
-    awaited = scheduler.candidates.for_job(job).awaited
+    awaited = scheduler.nodes.candidates.for_job(job).awaited
     if not awaited or (run.origin is not None and run.origin.nodes):
         return []
     count = node_count(job) or MAX_EXECUTIONS_PER_RUN
     if len(picked) >= count:
         return []
     taken = set(picked)
-    absent = [node for node in awaited if node not in taken and scheduler.roster.is_expected(node, run.decided)]
+    absent = [node for node in awaited if node not in taken and scheduler.nodes.roster.is_expected(node, run.decided)]
     # Absent nodes must not make the run too large for those that are present.
     return absent[: max(min(count, _max_nodes(job, run, [*picked, *absent])) - len(picked), 0)]
 
@@ -222,7 +224,7 @@ def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
     if not is_held and (execution.trigger is not Trigger.SCHEDULE or (job.retries and job.retry.on is RetryTarget.ANY)):
         return False
     try:
-        matches = scheduler.candidates.for_job(job)
+        matches = scheduler.nodes.candidates.for_job(job)
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
     if execution.node in matches.in_session:  # The candidates have not been updated since the node left.

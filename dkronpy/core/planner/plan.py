@@ -1,8 +1,4 @@
-"""The planner's entry point, which computes the leader's next step from the scheduler state and the time.
-
-A step is a set of decisions that is committed at once and only then acted on. Stores limit the size of a commit, so
-every phase stops when the step has no room. A fire is a time at which a job is due, and the cursor records up to which
-fire the leader has decided."""
+"""The planner's entry point, which computes the leader's next step from the scheduler state and the time."""
 
 from msgspec.structs import replace
 
@@ -35,7 +31,7 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     """Plan the next step and apply it to the scheduler state. Return None if there is nothing to do.
 
     The phases share the step's room of `max_changes` records, and what doesn't fit waits for the next step. So their
-    order is both a priority and a data dependency. The comments say where it matters."""
+    order is both a priority and a data dependency."""
     if now - scheduler.now > STALL_NS:
         scheduler.planning_since = now
     scheduler.now = now = max(scheduler.now, now)
@@ -43,43 +39,15 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     step = _begin_step(scheduler, now, max_changes)
     if scheduler.last_step_was_full:
         step.max_run_bytes = MAX_SMALL_RUN_BYTES
-    # Inputs come first, so that all phases see the same edits and nodes.
-    _take_inputs(scheduler)
-    scheduler.begin_edits(now)
-    scheduler.update_candidates()
-    # Runs end before others start: that frees their slots, and a run that is over must not count as an overlap.
-    # Dependent jobs become triggers here, which can then start in the same step.
-    apply_reports(scheduler, step, now)
-    results.apply_results(scheduler, step, now)
-    start_dependents(scheduler, step, now)
-    results.remove_archived_runs(scheduler, step)
-    check_external_runs(scheduler, step, now)
-    plan_trials(scheduler, step, now)
-    purge_deleted_jobs(scheduler, step, now)
-    # Imported runs, backfills and due fires wait for edits to be adopted, so this order saves them a step.
-    adopt_edits(scheduler, step, now)
-    count_imported(scheduler, step)
-    # Kills come before retries and the queue, so that a waiting run is cancelled instead of started and then killed.
-    _apply_kills(scheduler, step, now)
-    _reset_counters(scheduler, step)
-    resend_dispatches(scheduler, step, now)
-    # Queued runs get free slots before backfills and new fires do.
-    start_queued(scheduler, step, now)
-    scheduler.hold.plan(step, now)
-    check_backfills(scheduler, step, now)
-    # The observer (the alerts) runs late, so that it sees the final job states and takes no room from runs.
-    scheduler.observer.plan(step, now)
-    scheduler.node_limits.write(step)
-    scheduler.roster.write(step)
+    take_inputs(scheduler, now)
+    _finish_runs(scheduler, step, now)
+    _update_definitions(scheduler, step, now)
+    _check_waiting_runs(scheduler, step, now)
+    scheduler.observer.plan(step, now)  # The alerts come late, so that they see the results.
+    scheduler.nodes.write(step)
     small_runs_only = scheduler.last_step_was_full
     scheduler.last_step_was_full = not small_runs_only and not step.has_room(4)
-    # Work that is due comes last, so it can fill the step without starving the rest.
-    step.max_changes = max_changes
-    step.max_bytes = max_step_bytes(max_changes)
-    enqueue_due_triggers(scheduler, now)
-    enqueue_due_retries(scheduler, now)
-    take_turns(scheduler, step)
-    scheduler.triggers.note_progress(now)
+    _start_due_work(scheduler, step, now, max_changes)
     scheduler.hold.finish(step)  # This is last, because it must see every changed job state.
     is_heartbeat_due = scheduler.load.held_by and now - scheduler.last_step_at >= HEARTBEAT_INTERVAL_NS
     if step.is_empty and not is_heartbeat_due:
@@ -95,18 +63,56 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     return step
 
 
+def _finish_runs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Runs end before others start: that frees their slots, and a run that is over must not count as an overlap."""
+    apply_reports(scheduler, step, now)
+    results.apply_results(scheduler, step, now)
+    start_dependents(scheduler, step, now)
+    results.remove_archived_runs(scheduler, step)
+    check_external_runs(scheduler, step, now)
+
+
+def _update_definitions(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Imported runs and most other work wait for edits to be adopted, so this order saves them a step."""
+    plan_trials(scheduler, step, now)
+    purge_deleted_jobs(scheduler, step, now)
+    adopt_edits(scheduler, step, now)
+    count_imported(scheduler, step)
+    reset_cleared_counters(scheduler, step)
+
+
+def _check_waiting_runs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """Kills come first, so that a waiting run is cancelled instead of started and then killed. Queued runs get free
+    slots before backfills and new fires do."""
+    apply_kills(scheduler, step, now)
+    resend_dispatches(scheduler, step, now)
+    start_queued(scheduler, step, now)
+    scheduler.hold.plan(step, now)
+    check_backfills(scheduler, step, now)
+
+
+def _start_due_work(scheduler: SchedulerState, step: Step, now: TimeNs, max_changes: int) -> None:
+    """This comes last, so it can fill the step without starving the rest."""
+    step.max_changes = max_changes
+    step.max_bytes = max_step_bytes(max_changes)
+    enqueue_due_triggers(scheduler, now)
+    enqueue_due_retries(scheduler, now)
+    take_turns(scheduler, step)
+    scheduler.triggers.note_progress(now)
+
+
 def _begin_step(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step:
     """Return a step whose limits keep a share free for the fair queue, so that a flood of results can't delay
     urgent runs. A cluster that is behind keeps less free: a run takes more room to finish than to start."""
     max_bytes = max_step_bytes(max_changes)
-    if not (scheduler.waiting.has_flows or scheduler.timeline.is_due(now)):
+    if not (scheduler.fair_queue.has_flows or scheduler.timeline.is_due(now)):
         return Step(max_changes - RESERVED_CHANGES, max_bytes)
     parts = 8 if scheduler.load.is_behind else 2
     changes = min(max_changes * (parts - 1) // parts, max_changes - RESERVED_CHANGES)
     return Step(changes, max_bytes * (parts - 1) // parts)
 
 
-def _take_inputs(scheduler: SchedulerState) -> None:
+def take_inputs(scheduler: SchedulerState, now: TimeNs) -> None:
     """Take everything from the inbox except results, which wait there until a commit has room for them."""
     inbox = scheduler.inbox
     while inbox.states:
@@ -114,7 +120,7 @@ def _take_inputs(scheduler: SchedulerState) -> None:
         if not state.adopted:  # Otherwise this is the store's echo of the leader's own write.
             scheduler.states.setdefault(name, state)
         if state.trial:
-            scheduler.purging[name] = state.purge
+            scheduler.purges.due[name] = state.purge
     while inbox.edits:
         scheduler.add_edit(*inbox.edits.popleft())
     while inbox.triggers:
@@ -124,18 +130,18 @@ def _take_inputs(scheduler: SchedulerState) -> None:
         else:
             scheduler.add_trigger(name, group, record)
     while inbox.reports:
-        name, id, report = inbox.reports.popleft()
-        scheduler.reports[name, id] = report
-        scheduler.new_reports.append((name, id))
+        scheduler.reports.add(*inbox.reports.popleft())
     while inbox.kills:
         key, by = inbox.kills.popleft()
         scheduler.kills.setdefault(key, by)
-        scheduler.new_kills.append(key)  # A repeated request is sent again.
+        scheduler.kills.unhandled.append(key)  # A repeated request is sent again.
     _forward_kills(scheduler)
     while inbox.backfills:
         scheduler.set_backfill(*inbox.backfills.popleft())
     while inbox.inventories:
         _reconcile_inventory(scheduler, *inbox.inventories.popleft())
+    scheduler.begin_edits(now)
+    scheduler.update_candidates()
 
 
 def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Inventory) -> None:
@@ -143,8 +149,8 @@ def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Invent
 
     A dispatch from an earlier session can no longer start, so it is safe to send it again if the node's spool (its
     directory of executions) lacks it. If the spool is a new one, as on an empty disk, the execution is lost."""
-    scheduler.start_failures.note_session(node, inventory.fault)
-    scheduler.node_limits.update(node, inventory.limits)
+    scheduler.nodes.start_failures.note_session(node, inventory.fault)
+    scheduler.nodes.limits.update(node, inventory.limits)
     known = {status.key for status in inventory.executions}
     for status in inventory.executions:
         if status.ended is not None:
@@ -162,29 +168,31 @@ def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Invent
             scheduler.inbox.lost.append((key, "the node no longer knows the execution"))
         else:
             scheduler.inbox.resend[key] = None
-    scheduler.new_kills.extend(key for key in scheduler.kills if key[3] == node and key not in scheduler.new_kills)
+    scheduler.kills.unhandled.extend(
+        key for key in scheduler.kills if key[3] == node and key not in scheduler.kills.unhandled
+    )
 
 
 def _forward_kills(scheduler: SchedulerState) -> None:
     """Extend each kill to the executions that took its target's place before the leader saw the request. The request
     stays in the store until they have ended, so that the next leader does the same."""
-    unhandled = set(scheduler.new_kills)
+    unhandled = set(scheduler.kills.unhandled)
     for key, by in list(scheduler.kills.items()):
         execution = scheduler.runs.execution(key)
         if execution is not None and not execution.state.is_final:
             continue
         successors = scheduler.runs.unfinished_successors(key)
         for successor in successors:
-            scheduler.request_kill(successor, by)
+            scheduler.kills.request(successor, by)
         if not successors and key not in unhandled:
-            scheduler.new_kills.append(key)
+            scheduler.kills.unhandled.append(key)
 
 
-def _apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """End executions, drop queued runs and cancel triggers, as requested."""
     postponed: list[ExecutionKey] = []
-    while scheduler.new_kills and step.has_room(4):
-        key = scheduler.new_kills.popleft()
+    while scheduler.kills.unhandled and step.has_room(4):
+        key = scheduler.kills.unhandled.popleft()
         execution = scheduler.runs.execution(key)
         if execution is None and not cancel_trigger(scheduler, step, key, now):
             postponed.append(key)
@@ -201,11 +209,11 @@ def _apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         elif execution.state is ExecutionState.QUEUED or execution.is_unsent:
             results.end_execution(scheduler, step, killed_before_start(execution, now), now)
         else:
-            step.kills.append(KillExecution(key, key in scheduler.forced_kills))
-    scheduler.new_kills.extend(postponed)
+            step.kills.append(KillExecution(key, key in scheduler.kills.forced))
+    scheduler.kills.unhandled.extend(postponed)
 
 
-def _reset_counters(scheduler: SchedulerState, step: Step) -> None:
+def reset_cleared_counters(scheduler: SchedulerState, step: Step) -> None:
     """Reset the counters of jobs whose history was deleted on request."""
     while scheduler.inbox.cleared and step.has_room(2):
         name, until = scheduler.inbox.cleared.popleft()

@@ -1,7 +1,6 @@
 """Starts queued runs in priority order, and drops the runs that can no longer start.
 
-A queued run consists of a placeholder: an execution with attempt 0 and no node, whose reason says what it waits for. A
-fire is a run that the schedule started. All changes go into a step, which is one commit of limited size."""
+A queued run consists of a placeholder: an execution with attempt 0 and no node, whose reason says what it waits for."""
 
 import heapq
 from collections.abc import Sequence
@@ -42,7 +41,7 @@ def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     if queue.changed:
         _skip_runs_of_disabled_jobs(scheduler, step, now)
         # This can't wait for the end of a pause, because a new job of the same name may be triggered before that.
-        for name in [*filter(scheduler.purge_until, queue.to_check)]:
+        for name in [*filter(scheduler.purges.until, queue.to_check)]:
             _drop_obsolete(scheduler, step, name, now)
     _end_expired(scheduler, step, now)
     if not queue.by_job or not queue.changed or scheduler.is_paused:
@@ -215,13 +214,13 @@ def _kill_in_flight(scheduler: SchedulerState, job: Job) -> None:
     """Make way for a newer run. While that has no node, as during a drain, executions on connected nodes go on."""
     _, missing = find_nodes(scheduler, job)
     for execution in scheduler.runs.executions_in_flight(job.name):
-        if missing is not None and execution.node in scheduler.spools:
+        if missing is not None and execution.node in scheduler.nodes.spools:
             continue
         # Another backfill can make up for a backfill's own run, but not for a later step or a rerun.
         if not execution.state.is_final and (execution.trigger is Trigger.BACKFILL or not execution.is_for_past):
-            scheduler.request_kill(execution.key, "")
+            scheduler.kills.request(execution.key, "")
             if FORCE_KILL_BY_POLICY[job.concurrency]:
-                scheduler.forced_kills.add(execution.key)
+                scheduler.kills.forced.add(execution.key)
 
 
 def _end_expired(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
@@ -260,7 +259,7 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
         _finish_queued_run(scheduler, step, missed)
         return
     # A node has appeared in time, so the run only waits for other runs.
-    has_ticket = Ticket(job.name, Work.QUEUED_RUN, job.name) in scheduler.waiting
+    has_ticket = Ticket(job.name, Work.QUEUED_RUN, job.name) in scheduler.fair_queue
     blocker = _BUSY_NODES if could_start and has_ticket else Blocker(Reason.OVERLAP)
     replace_execution(scheduler, step, blocker.apply_to(run, ExecutionState.QUEUED))
     scheduler.queue.check_again(job.name)

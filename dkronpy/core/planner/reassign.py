@@ -33,7 +33,7 @@ def reassign_retry(scheduler: SchedulerState, step: Step, job: Job, retry: Execu
         return False
     taken = {node for *_, attempt, node in scheduler.runs[retry.job, retry.group].used_keys if attempt == retry.attempt}
     try:
-        if retry.node in scheduler.candidates.for_job(job).in_session:
+        if retry.node in scheduler.nodes.candidates.for_job(job).in_session:
             return False
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
@@ -75,6 +75,6 @@ def _may_change_node(job: Job, execution: Execution) -> bool:
 def _other_nodes(scheduler: SchedulerState, job: Job, used_nodes: set[str]) -> list[str]:
     """Return the preferred connected nodes that match the job and are not used, by this run or another scheduler."""
     used_nodes = used_nodes.union(() if job.handover is None else job.handover.elsewhere)
-    nodes = [node for node in scheduler.candidates.for_job(job).in_session if node not in used_nodes]
-    deprioritized = scheduler.deprioritized_nodes(job.name)
+    nodes = [node for node in scheduler.nodes.candidates.for_job(job).in_session if node not in used_nodes]
+    deprioritized = scheduler.nodes.deprioritized(job.name, scheduler.now)
     return [node for node in nodes if node not in deprioritized] or nodes

@@ -1,6 +1,6 @@
 """Applies the results that nodes report: ends and counts executions, plans retries, and ends runs.
 
-All changes go into a step, which is one commit of limited size. A finished run stays in the store until the history
+A finished run stays in the store until the history
 (the database of past runs) holds it. A "check" is a job whose exit code is a Nagios status."""
 
 import heapq
@@ -77,10 +77,10 @@ def _apply_starts(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         report = inbox.started.pop(key)
         execution = scheduler.runs.execution(key)
         if execution is not None and execution.state is ExecutionState.DISPATCHED:
-            scheduler.start_failures.clear_node(execution.node)
+            scheduler.nodes.start_failures.clear_node(execution.node)
             replace_execution(scheduler, step, replace(execution, state=ExecutionState.RUNNING, started=report.at))
             if key in scheduler.kills:  # A kill that reached the node before the dispatch has had no effect.
-                scheduler.new_kills.append(key)
+                scheduler.kills.unhandled.append(key)
 
 
 def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded, now: TimeNs) -> None:
@@ -91,9 +91,9 @@ def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded,
     execution = scheduler.runs.execution(report.key)
     if execution is not None and execution.state is ExecutionState.DISPATCHED:
         if report.started is not None:
-            scheduler.start_failures.clear_node(execution.node)
+            scheduler.nodes.start_failures.clear_node(execution.node)
         elif report.was_declined:
-            scheduler.start_failures.note_declined(report, now)
+            scheduler.nodes.start_failures.note_declined(report, now)
             if reassign(scheduler, step, execution, report.error):
                 execution = None
     if execution is None:
@@ -126,7 +126,7 @@ def end_execution(
             result = replace(result, ended_by=killed_by, error=result.error if killed_by else REPLACED_ERROR)
         elif result.state is ExecutionState.LOST:  # If its node returns, this is the sign to kill it after all.
             result = replace(result, ended_by=killed_by)
-        scheduler.forced_kills.discard(result.key)
+        scheduler.kills.forced.discard(result.key)
         step.handled_requests.add(("kills", result.key))
     run = scheduler.runs[result.job, result.group]
     job = scheduler.job_of(result)
@@ -164,10 +164,12 @@ def _next_attempt(
         return None, ""
     if failed.state is ExecutionState.MISSED and sum(each.attempt == 1 for each in run.executions.values()) > 1:
         return None, ""  # A second execution on one of the other nodes would only hide that this one was left out.
-    ready = scheduler.spools.keys() - scheduler.deprioritized_nodes(job.name)
+    ready = scheduler.nodes.spools.keys() - scheduler.nodes.deprioritized(job.name, scheduler.now)
 
     def attempt(taken: Container[ExecutionKey]) -> Execution | None:
-        return plan_retry(job, failed, scheduler.targets, ready, now, scheduler.epoch, refused=refused, used_keys=taken)
+        return plan_retry(
+            job, failed, scheduler.nodes.targets, ready, now, scheduler.epoch, refused=refused, used_keys=taken
+        )
 
     if (next_attempt := attempt(run.used_keys)) is None:
         if attempt(()) is None:
@@ -251,7 +253,7 @@ def _with_status(state: JobState, job: Job, run: Execution, status: JobStatus, g
 def withdraw_if_refused(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
     """Withdraw an unstarted execution that its node's newly announced limits forbid, and return whether it was
     withdrawn. A retry is still sent, so that the node's refusal explains why the failed run has no further attempt."""
-    limits = scheduler.node_limits.by_node.get(execution.node)
+    limits = scheduler.nodes.limits.by_node.get(execution.node)
     reason = "" if limits is None else limits.refusal(job.executor, job.executor_config)
     if not reason or execution.attempt > 1 or execution.key in scheduler.kills:
         return False

@@ -8,17 +8,14 @@ import functools
 import heapq
 import random
 import sys
-from collections import OrderedDict, deque
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections import deque
+from collections.abc import Iterator
 from operator import itemgetter
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.nodes.member import Member, with_limits
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, ImportedRuns, TriggerRecord
-from dkronpy.core.model.runs.execution import DEFAULT_EPHEMERAL_RETENTION_NS, Execution, ExecutionState
-from dkronpy.core.model.runs.external_runs import HostReport
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS
 from dkronpy.core.planner.admission.control import AdmissionControl, Verdict
 from dkronpy.core.planner.admission.fair_queue import FairQueue, Flow, Rank, Ticket, Work
@@ -27,11 +24,13 @@ from dkronpy.core.planner.admission.shares import destination_of
 from dkronpy.core.planner.counters import DigestPosition
 from dkronpy.core.planner.hooks import PlanObserver, SchedulingHold
 from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
+from dkronpy.core.planner.placement.nodes import NodeTable
 from dkronpy.core.planner.placement.roster import NodeRoster
-from dkronpy.core.planner.placement.start_failures import StartFailures
-from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.state.definitions import JobDefinitions
+from dkronpy.core.planner.state.host_reports import HostReportTable
+from dkronpy.core.planner.state.kills import KillTable
+from dkronpy.core.planner.state.purges import PurgeTable
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
@@ -39,10 +38,8 @@ from dkronpy.core.planner.state.trigger_table import TriggerTable
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.preparation import PreparedTimeline
-from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs
 
-EXTERNAL_RUN_RETENTION_NS = 120 * SECOND
-"""How long a finished run of another scheduler stays in the store, where repeated or late reports can find it."""
 SWEEP_THRESHOLD_NS = 30 * SECOND
 """A new leader moves scheduled runs that are more overdue than this to a `Sweep`, so that they don't delay new ones."""
 
@@ -54,9 +51,9 @@ def _first_copy(position: DigestPosition) -> DigestPosition:
 
 
 class SchedulerState(JobDefinitions):
-    """The jobs, their states and the runs in flight. The leader sets `members`, `suspected`, `drained` and `spools`
-    before each plan, and `pause`, `env`, `exclusions` and the queue's limits when they change. Everything else goes
-    through the `inbox`. It sets `compiling` before the loading, and features set `observer` and `hold` after it."""
+    """The jobs, their states and the runs in flight. The leader updates the `nodes` before each plan, and `pause`,
+    `env`, `exclusions` and the queue's limits when they change. Everything else goes through the `inbox`. It sets
+    `compiling` before the loading, and features set `observer` and `hold` after it."""
 
     def __init__(
         self,
@@ -83,37 +80,17 @@ class SchedulerState(JobDefinitions):
         self.pause = snapshot.pause
         self.env = snapshot.env
         self.exclusions = Exclusions(snapshot.calendars)
-        self.members: Sequence[Member] = ()
-        self.suspected: Collection[str] = ()
-        """Nodes that have missed a gossip probe. If such a node is dead, its session still lasts a few seconds."""
-        self.drained: Collection[str] = ()
-        """Nodes that tags no longer pick."""
-        self.spools: Mapping[str, str] = {}
-        """The spool id of each node that is connected to the leader. This shows a dead node sooner than gossip does."""
-        self.node_limits = NodeLimitsRegistry(snapshot.node_limits, now)
-        self.roster = NodeRoster(snapshot.roster)
-        self.candidates = CandidateNodes()
-        """The nodes that tags pick from in the current plan."""
-        self.start_failures = StartFailures()
+        self.nodes = NodeTable(NodeLimitsRegistry(snapshot.node_limits, now), NodeRoster(snapshot.roster))
         self.queue = RunQueue(snapshot.group_limits)
         self.runs = RunTable(self.queue)
-        self.waiting = FairQueue()
+        self.fair_queue = FairQueue()
         self.load = Load(self.inbox, self.runs.execution)
         self.admission = AdmissionControl(self.load, self.runs.destinations, self.runs.waiting_dependents)
         self.triggers = TriggerTable(snapshot.cursor.burst_periods, self.runs.waiting_dependents)
         self.imported_runs: dict[str, ImportedRuns] = dict(snapshot.imported)
         """Runs of another system that are to be counted, by job."""
-        self.reports: dict[tuple[str, str], HostReport] = dict(snapshot.reports)
-        self.new_reports: deque[tuple[str, str]] = deque(sorted(self.reports, key=lambda id: self.reports[id].at))
-        """Reports that no plan has handled yet."""
-        self.external_run_checks: deque[tuple[TimeNs, str, int, str]] = deque()
-        """When to check each external run, as (time, job, group, id), the earliest first."""
-        self.kills: dict[ExecutionKey, str] = dict(snapshot.kills)
-        """Executions to end, and who asked for that; "" if a newer run replaces them."""
-        self.new_kills: deque[ExecutionKey] = deque(self.kills)
-        """Kills that no plan has handled yet."""
-        self.forced_kills: set[ExecutionKey] = set()
-        """Kills without a grace period."""
+        self.reports = HostReportTable(snapshot.reports)
+        self.kills = KillTable(snapshot.kills)
         self.backfills: dict[str, Backfill] = {}
         """Backfills that have not ended, by job."""
         self.ended_runs = {True: deque[tuple[str, int]](), False: deque[tuple[str, int]]()}
@@ -122,16 +99,7 @@ class SchedulerState(JobDefinitions):
         """Results that the previous leader may not have written to the history."""
         self.digest_positions: dict[str, DigestPosition] = {}
         """How many run durations of each job the history's digests include, as far as this leader knows."""
-        self.purging: dict[str, TimeNs] = {}
-        """Deleted jobs, with the time up to which their history is deleted once no such run is left in the store."""
-        self.postponed_purges: dict[str, TimeNs] = {}
-        """Like `purging`, for jobs that wait for a time in the heap `purge_times`, or for a run to leave the store.
-        Steps don't have to check these."""
-        self.purge_times: list[tuple[TimeNs, str]] = []
-        self.kept_results: OrderedDict[str, TimeNs] = OrderedDict()
-        """Like `purging`, for ephemeral jobs whose results can still be read, oldest first."""
-        self.ephemeral_retention: DurationNs = DEFAULT_EPHEMERAL_RETENTION_NS
-        """How long they can be read. The leader takes this from its settings."""
+        self.purges = PurgeTable()
         self.last_step_at = now
         self.last_step_was_full = False
         self.loading = self._load(snapshot, prepared or PreparedTimeline(), now)
@@ -186,8 +154,8 @@ class SchedulerState(JobDefinitions):
 
     def enqueue(self, ticket: Ticket | None) -> None:
         """Add the ticket to the fair queue, unless it is there."""
-        if ticket is not None and ticket not in self.waiting:
-            self.waiting.push(self.flow_of(ticket), ticket, self.now)
+        if ticket is not None and ticket not in self.fair_queue:
+            self.fair_queue.push(self.flow_of(ticket), ticket, self.now)
 
     def flow_of(self, ticket: Ticket) -> Flow:
         """Jobs for other nodes have their own flows, so that they don't wait for a slow node."""
@@ -199,7 +167,7 @@ class SchedulerState(JobDefinitions):
         return Flow(rank, ticket.work, nodes)
 
     def admit(self, job: Job, borrowed: Rank | None = None) -> Verdict | Bottleneck:
-        return self.admission.admit(job, self.candidates, self.rank(job), borrowed)
+        return self.admission.admit(job, self.nodes.candidates, self.rank(job), borrowed)
 
     def await_backlog(self, name: str) -> None:
         """Let the job's backlog overtake others, because further work waits for it."""
@@ -226,27 +194,21 @@ class SchedulerState(JobDefinitions):
         elif progress is None or progress.since != backfill.since or not progress.ended:
             self.backfills[name] = backfill
 
-    def request_kill(self, key: ExecutionKey, by: str) -> None:
-        """Note a request to end an execution or to cancel a trigger."""
-        if key not in self.kills:
-            self.kills[key] = by
-            self.new_kills.append(key)
-
     def wake_at(self, now: TimeNs) -> TimeNs | None:
         """Return when there may be something to plan, or None if only a new input can change that."""
         inbox = self.inbox
         has_events = inbox.ended or inbox.lost or inbox.archived or inbox.resend or inbox.cleared or inbox.purged
         # Requests and dependent jobs may be waiting for an edit or a backlog, whose time is included below.
-        has_requests = (self.new_kills or self.new_reports) and not self.upcoming_edits
+        has_requests = (self.kills.unhandled or self.reports.unhandled) and not self.upcoming_edits
         may_start = (has_requests or any(self.ended_runs.values())) and not self.backlogs
         may_adopt = self.newly_edited or (self.cursor.sweeps and not self.backlogs)
-        has_leftovers = may_adopt or self.node_limits.unwritten or self.roster.unwritten
+        has_leftovers = may_adopt or self.nodes.has_unwritten
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
-        times = [self.waiting.wake_at(now), self.observer.wake_at(now), self.triggers.next_check, self.next_fire_at]
+        times = [self.fair_queue.wake_at(now), self.observer.wake_at(now), self.triggers.next_check, self.next_fire_at]
         times += map(self.next_edit_time, self.upcoming_edits)
-        timers = (self.runs.retries, self.external_run_checks, self.queue.deadlines)
+        timers = (self.runs.retries, self.reports.checks, self.queue.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
         if inbox.started:
             times.append(next(iter(inbox.started.values())).at + inbox.start_report_delay)
@@ -258,31 +220,11 @@ class SchedulerState(JobDefinitions):
         head = self.timeline.peek()
         return None if head is None else max(head[0], self.load.next_look)
 
-    # ---- Nodes.
-
-    @property
-    def targets(self) -> Sequence[Member]:
-        """The members that tags may pick, with their limits."""
-        members = with_limits(self.members, self.node_limits.by_node)
-        if not self.drained:
-            return members
-        return [member for member in members if member.name not in self.drained]
-
-    def deprioritized_nodes(self, job: str) -> set[str]:
-        """Return the nodes that get the job's runs only if no others fit."""
-        return self.start_failures.deprioritized_nodes(job, self.now).union(self.suspected)
-
     def update_candidates(self) -> None:
-        """Update the nodes that tags pick from, if any has joined, left or changed."""
-        self.roster.update(self.members, self.now)
-        members = with_limits(self.roster.members, self.node_limits.by_node)
-        if self.candidates.is_current(members, self.drained, self.spools):
+        """Update the nodes that tags pick from, and check the runs again that wait for one."""
+        if (changed := self.nodes.update(self.now)) is None:
             return
-        before = self.candidates
-        self.candidates = CandidateNodes(members, self.drained, self.spools)
-        self.node_limits.forget_unknown_nodes(self.candidates, self.now)
         self.queue.nodes_changed()
-        changed = self.candidates.changed_since(before)
         for execution in self.runs.dispatched():
             # A retry waits for its node as long as a running execution does.
             if execution.attempt == 1 and execution.node in changed and execution.is_unsent:
@@ -294,8 +236,7 @@ class SchedulerState(JobDefinitions):
         job = self.known_job(run.job)
         self.runs.add_run(run, run.job if job is None else destination_of(job), len(self.dependents.get(run.job, ())))
         if run.external:
-            check_at = self.now + EXTERNAL_RUN_RETENTION_NS
-            self.external_run_checks.append((check_at, run.job, run.group, run.first.reported))
+            self.reports.check_later(run.job, run.group, run.first.reported, self.now)
 
     def add_ended_run(self, run: Run) -> None:
         """Note that the run's dependent jobs have to be triggered."""
@@ -329,7 +270,7 @@ class SchedulerState(JobDefinitions):
     def job_of(self, execution: Execution) -> Job | None:
         """Return the job an execution belongs to; None if it was deleted, even if a new job has its name. A new job
         can have runs before it is adopted, because its past fires are decided first."""
-        if execution.group <= (self.purge_until(execution.job) or -1):
+        if execution.group <= (self.purges.until(execution.job) or -1):
             return None
         job = self.known_job(execution.job)
         if job is not None and execution.job not in self.jobs and execution.group < job.created:
@@ -365,30 +306,18 @@ class SchedulerState(JobDefinitions):
     def forget(self, name: str) -> None:
         """Remove a deleted job and its triggers for later times."""
         super().forget(name)
-        self.start_failures.forget_job(name)
+        self.nodes.start_failures.forget_job(name)
         self.queue.forget_job(name)
         self.triggers.check_job(name, self.now)
-
-    def purge_until(self, name: str) -> TimeNs | None:
-        """Return the time up to which the history under this name has yet to be deleted, if any."""
-        return self.purging.get(name) or self.postponed_purges.get(name) or self.kept_results.get(name)
 
     def plan_purge(self, name: str, state: JobState) -> None:
         """Note that the history of a deleted job with this name has to go. An ephemeral job's result stays for a while,
         unless the name is in use again."""
-        for purges in (self.purging, self.postponed_purges, self.kept_results):
-            purges.pop(name, None)
-        is_kept = state.kept and not state.trial and name not in self.jobs
-        (self.kept_results if is_kept else self.purging)[name] = state.purge
+        self.purges.add(name, state.purge, is_kept=state.kept and not state.trial and name not in self.jobs)
         # Until its retry is given up, a run holds its slot in a concurrency group and blocks a new job of this name.
         for execution in self.runs.executions_in_flight(name):
             if execution.state is ExecutionState.QUEUED and self.job_of(execution) is None:
                 heapq.heappush(self.runs.retries, (self.now, execution.key))
-
-    def resume_purge(self, name: str) -> None:
-        """Check the job's purge again if it was postponed."""
-        if name in self.postponed_purges:
-            self.purging[name] = self.postponed_purges.pop(name)
 
     def finished_ephemeral_jobs(self) -> list[str]:
         return [*filter(self.may_delete_itself, self.states.spent_among(self.jobs))]

@@ -1,4 +1,4 @@
-"""Starts the run for a fire (a scheduled time) or a trigger, queues it, or records why it doesn't run.
+"""Starts the run for a fire or a trigger, queues it, or records why it doesn't run.
 
 All changes go into a step, which the leader commits before it contacts any node."""
 
@@ -151,7 +151,7 @@ def _shadow_blocker(scheduler: SchedulerState, job: Job, template: Execution, re
     if job.is_external:
         return Blocker(Reason.SHADOW)
     nodes, missing = find_nodes(scheduler, job, template)
-    if missing is not None and missing.absent_nodes and (matches := scheduler.candidates.for_job(job)).alive:
+    if missing is not None and missing.absent_nodes and (matches := scheduler.nodes.candidates.for_job(job)).alive:
         # These nodes are alive but not yet connected to a new leader. A real run would have waited for them.
         nodes = matches.alive[: matches.limit]
     elif missing is not None:
@@ -240,7 +240,7 @@ def launch_run(
             error="",
             obstacle=None if template.is_waiting else template.obstacle,
             epoch=scheduler.epoch,
-            spool="" if node in absent else scheduler.spools.get(node, ""),
+            spool="" if node in absent else scheduler.nodes.spools.get(node, ""),
             concurrency_group=concurrency_group,
         )
         for node in (*nodes, *absent)

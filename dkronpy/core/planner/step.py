@@ -1,6 +1,6 @@
 """The planner's input (`Inbox`) and its output (`Step`), a set of decisions that the leader commits at once.
 
-A run's `group` is its id within the job. A fire is a time at which a job's schedule is due."""
+A run's `group` is its id within the job."""
 
 import math
 from collections import deque

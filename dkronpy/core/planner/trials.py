@@ -20,7 +20,7 @@ MAX_TRIAL_DURATION_NS: Final = HOUR
 
 def plan_trials(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """This must come before `start_triggers`, which would drop a trial's trigger because it has no job."""
-    for name in scheduler.purging:
+    for name in scheduler.purges.due:
         state = scheduler.state(name)
         if not state.trial:
             continue
@@ -28,9 +28,9 @@ def plan_trials(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if scheduler.triggers.get(name, group) and step.has_room(2) and (job := tried_definition(state)):
             _start(scheduler, step, job, name, group, now)
         for execution in scheduler.runs.executions_in_flight(name):
-            scheduler.purging[name] = max(now, group)  # The result is kept for a while from the run's end on.
+            scheduler.purges.due[name] = max(now, group)  # The result is kept for a while from the run's end on.
             if now - group > MAX_TRIAL_DURATION_NS:
-                scheduler.request_kill(execution.key, "the time limit of trials")
+                scheduler.kills.request(execution.key, "the time limit of trials")
 
 
 def _start(scheduler: SchedulerState, step: Step, job: Job, name: str, group: int, now: TimeNs) -> None:
@@ -39,8 +39,8 @@ def _start(scheduler: SchedulerState, step: Step, job: Job, name: str, group: in
     step.triggers[name, group] = None
     env = with_defaults(job.parameters, record.env)
     template = Execution(name, group, trigger=record.kind, fire=record.at, decided=now, env=env, origin=record.origin)
-    matches = dataclasses.replace(scheduler.candidates.for_job(job), limit=1)
-    nodes = matches.pick(scheduler.rng, scheduler.deprioritized_nodes(job.name))
+    matches = dataclasses.replace(scheduler.nodes.candidates.for_job(job), limit=1)
+    nodes = matches.pick(scheduler.rng, scheduler.nodes.deprioritized(job.name, scheduler.now))
     if scheduler.hold.active or scheduler.is_from_trial_restore(record.at):
         blocker = Blocker(Reason.PAUSED)
     elif now - record.at > MAX_START_DELAY_NS:

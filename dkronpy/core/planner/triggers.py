@@ -1,6 +1,4 @@
-"""Handles two kinds of stored requests to the leader: triggers, which run a job, and imports of past runs.
-
-All changes go into a step, which is one commit of limited size."""
+"""Handles two kinds of stored requests to the leader: triggers, which run a job, and imports of past runs."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice

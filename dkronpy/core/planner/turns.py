@@ -27,7 +27,7 @@ as recording a miss. It returns False if the ticket has to go on waiting."""
 
 def take_turns(scheduler: SchedulerState, step: Step) -> None:
     """Serve the queue while the step has room, and note what the remaining work waits for."""
-    queue = scheduler.waiting
+    queue = scheduler.fair_queue
     for _ in range(MAX_TICKETS_PER_STEP):
         if (ticket := queue.pop_deferred(scheduler.now)) is None:
             break
@@ -44,7 +44,7 @@ def take_turns(scheduler: SchedulerState, step: Step) -> None:
 
 def _serve(scheduler: SchedulerState, step: Step, fires: DueFires) -> Bottleneck | None:
     """Return what the remaining tickets wait for, or None if the next step can go on at once."""
-    queue = scheduler.waiting
+    queue = scheduler.fair_queue
     held_by = None
     turns = 0
     while (turn := queue.peek()) is not None:
@@ -77,4 +77,6 @@ def _admit_ticket(scheduler: SchedulerState, ticket: Ticket, rank: Rank) -> Verd
         return scheduler.admit(job, rank)
     # A retry's run is in flight already. If its node is absent, it must count as dispatched, so that it can be lost.
     node = ticket.source[3]
-    return (node in scheduler.spools and scheduler.load.find_bottleneck([node], 1, rank.importance)) or Verdict.ADMITTED
+    return (
+        node in scheduler.nodes.spools and scheduler.load.find_bottleneck([node], 1, rank.importance)
+    ) or Verdict.ADMITTED

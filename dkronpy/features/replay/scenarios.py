@@ -104,8 +104,8 @@ class ReplayScenario:
                 scheduler.timeline.remove(name)
         scheduler.exclusions = self.exclusions
         executors = ",".join(job.executor for job in jobs.values())
-        scheduler.members = [Member(SCENARIO_NODE, "", 0, {EXECUTORS_TAG: executors})]
-        scheduler.spools = {SCENARIO_NODE: SCENARIO_NODE}
+        scheduler.nodes.members = [Member(SCENARIO_NODE, "", 0, {EXECUTORS_TAG: executors})]
+        scheduler.nodes.spools = {SCENARIO_NODE: SCENARIO_NODE}
         scheduler.update_candidates()
         return scheduler
 

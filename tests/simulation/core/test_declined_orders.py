@@ -52,7 +52,7 @@ class Declining(Absences):
 
     def failing(self) -> dict[str, str]:
         assert self.scheduler is not None
-        return self.scheduler.start_failures.failing_nodes(self.now)
+        return self.scheduler.nodes.start_failures.failing_nodes(self.now)
 
     def _attach(self, node: SimulatedNode) -> None:
         super()._attach(node)

@@ -170,7 +170,7 @@ def test_orders_that_many_nodes_lack_need_few_commits() -> None:
     assert scheduler is not None
     scheduler.inbox.inventories.clear()
     first, *others = world.nodes.values()
-    scheduler.spools = {first.name: f"spool-{first.name}"}
+    scheduler.nodes.spools = {first.name: f"spool-{first.name}"}
     while plan(scheduler, world.now, 57) is not None:
         pass
     assert len(scheduler.runs.in_flight) == 1

@@ -37,7 +37,7 @@ class Absences(World):
         """Stop the node's agent. Its executions continue."""
         self.away[name] = self.now
         if self.scheduler is not None:
-            self.scheduler.spools.pop(name, None)
+            self.scheduler.nodes.spools.pop(name, None)
 
     def come(self, name: str) -> None:
         del self.away[name]
@@ -72,7 +72,7 @@ class Absences(World):
 
     def _look(self) -> None:
         assert self.scheduler is not None
-        self.scheduler.members = self.members()
+        self.scheduler.nodes.members = self.members()
 
     def _attach(self, node: SimulatedNode) -> None:
         if node.name not in self.away:

@@ -229,7 +229,7 @@ def test_queued_runs_survive_the_leader_and_can_be_cancelled() -> None:
     world.take_lead()
     world.settle()
     assert world.scheduler is not None
-    world.scheduler.request_kill(("job", groups[2], 0, ""), "me")
+    world.scheduler.kills.request(("job", groups[2], 0, ""), "me")
     world.advance(20 * SECOND)
     assert outcomes(world) == [("success", ""), ("success", ""), ("skipped", "cancelled")]
 

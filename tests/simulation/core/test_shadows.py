@@ -184,6 +184,6 @@ def test_a_node_that_a_new_leader_has_not_reached_yet_is_not_missing() -> None:
     world.put(Job("a", schedule="@every 1m", shadow=True))
     assert world.scheduler is not None
     world.settle()
-    world.scheduler.spools.clear()
+    world.scheduler.nodes.spools.clear()
     world.run(MINUTE + SECOND)
     assert [record.obstacle for record in records(world, "a")] == [Obstacle(nodes=("n1",))]

@@ -12,7 +12,7 @@ from tests.simulation.core.test_declined_orders import Declining, triggered, wit
 def suspecting(suspected: set[str], **how: Any) -> Declining:
     world = with_job(nodes=3, **how)
     assert world.scheduler is not None
-    world.scheduler.suspected = suspected
+    world.scheduler.nodes.suspected = suspected
     return world
 
 

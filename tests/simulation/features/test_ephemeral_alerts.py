@@ -28,7 +28,7 @@ class Deleting(OnCall):
 
     def take_lead(self) -> None:
         super().take_lead()
-        self.scheduler.ephemeral_retention = self.retention
+        self.scheduler.purges.ephemeral_retention = self.retention
 
     def _carry_out(self, step: Step) -> None:
         super()._carry_out(step)

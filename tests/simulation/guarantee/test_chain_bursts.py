@@ -145,7 +145,7 @@ def let_fires_pile_up(world: SlowWorld, cause: str) -> None:
         world.advance(300 * SECOND)
         world.take_lead()
     elif cause == "absent node":
-        del world.scheduler.spools["n2"]
+        del world.scheduler.nodes.spools["n2"]
         world.advance(300 * SECOND)
         world._attach(world.nodes["n2"])
     else:  # The leader is too slow for the fires, which become a backlog when their job is edited.
@@ -291,7 +291,9 @@ def test_alerts_and_queued_runs_get_room_while_retries_fill_every_step() -> None
         world.trigger("queued")
     world.advance(15 * SECOND)
     assert (
-        len(world.scheduler.runs.retries) + world.scheduler.waiting.sizes[Work.RETRY] + len(world.scheduler.inbox.ended)
+        len(world.scheduler.runs.retries)
+        + world.scheduler.fair_queue.sizes[Work.RETRY]
+        + len(world.scheduler.inbox.ended)
         > 50
     )
     assert sum(rooms) >= 10

@@ -50,7 +50,7 @@ def overload() -> Mock:
         alarms = behind_faults(Mock(metrics=Mock(leader_view=LeaderView(world.scheduler, Mock(), lambda: world.now))))
         starts = [each for node in world.nodes.values() for each in node.starts.items()]
         seen = Mock(
-            world=world, alarms=alarms, most_runs=world.most_runs, tickets=world.scheduler.waiting.sizes.total()
+            world=world, alarms=alarms, most_runs=world.most_runs, tickets=world.scheduler.fair_queue.sizes.total()
         )
         seen.starts = Counter(key[0].partition("-")[0] for key, _ in starts)
         seen.worst_delays = {name: max(world.delays(name)) for name in ("urgent", "important", "elsewhere")}

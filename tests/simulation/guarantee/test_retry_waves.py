@@ -58,7 +58,7 @@ class WaveWorld(SlowWorld):
             self.advance(8 * SECOND)
             self.take_lead()
         else:
-            del self.scheduler.spools["n1"]
+            del self.scheduler.nodes.spools["n1"]
             self.advance(8 * SECOND)
             self._attach(self.nodes["n1"])
 
@@ -122,7 +122,7 @@ def test_a_slow_node_holds_back_only_its_own_retries_and_raises_the_alarm() -> N
     assert world.now < world.scheduler.wake_at(world.now) <= world.now + TICK
     world.advance(25 * SECOND)
     assert not behind_faults(host)
-    assert not world.scheduler.waiting.sizes[Work.RETRY]
+    assert not world.scheduler.fair_queue.sizes[Work.RETRY]
 
 
 @pytest.mark.slow
@@ -184,9 +184,9 @@ def test_retries_stop_waiting_for_their_turn_when_their_node_leaves() -> None:
     world.interrupt("leader")
     world.starts["n1"] = 0
     world.advance(SECOND)
-    del world.scheduler.spools["n1"]
+    del world.scheduler.nodes.spools["n1"]
     world.advance(TICK)
-    assert not world.scheduler.waiting.sizes[Work.RETRY]
+    assert not world.scheduler.fair_queue.sizes[Work.RETRY]
     assert sum(each.is_unsent for each in world.scheduler.runs.dispatched()) > WAVE / 2
 
 
@@ -199,7 +199,7 @@ def test_a_node_that_reconnects_during_a_wave_gets_no_retry_twice() -> None:
     world.speed_up()
     world.steps = 0  # The node starts what it has, and the leader sees the room only after the reconnection.
     world.advance(TICK)
-    assert world.scheduler.waiting.sizes[Work.RETRY] > WAVE / 2
+    assert world.scheduler.fair_queue.sizes[Work.RETRY] > WAVE / 2
     world._attach(world.nodes["n1"])
     world.speed_up()
     world.advance(20 * SECOND)

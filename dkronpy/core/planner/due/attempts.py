@@ -51,7 +51,7 @@ def _send_retry(scheduler: SchedulerState, step: Step, retry: Execution, now: Ti
         result = replace(retry, state=ExecutionState.KILLED, finished=now, error="the job was deleted")
         results.end_execution(scheduler, step, result, now)
     elif not _end_if_undispatchable(scheduler, step, job, retry, now):
-        spool = scheduler.spools.get(retry.node, "")
+        spool = scheduler.nodes.spools.get(retry.node, "")
         sent = replace(retry, state=ExecutionState.DISPATCHED, epoch=scheduler.epoch, spool=spool)
         results.replace_execution(scheduler, step, sent)
         if not reassign_retry(scheduler, step, job, sent):
@@ -80,7 +80,7 @@ def _resend(scheduler: SchedulerState, step: Step, execution: Execution, now: Ti
     job = scheduler.job_of(execution) or tried_definition(scheduler.state(execution.job))
     if execution.is_unsent and execution.attempt == 1 and _handle_absence(scheduler, step, job, execution, now):
         return
-    spool = scheduler.spools.get(execution.node)
+    spool = scheduler.nodes.spools.get(execution.node)
     if spool is None or execution.spool not in ("", spool):
         return  # The node has disconnected. It will list its executions when it reconnects.
     if job is None:
@@ -90,7 +90,7 @@ def _resend(scheduler: SchedulerState, step: Step, execution: Execution, now: Ti
         return
     if results.withdraw_if_refused(scheduler, step, job, execution, now):
         return
-    fault = scheduler.start_failures.without_runner.get(execution.node)
+    fault = scheduler.nodes.start_failures.without_runner.get(execution.node)
     if fault and reassign(scheduler, step, execution, fault):
         return
     if not execution.spool:
@@ -105,11 +105,11 @@ def _handle_absence(scheduler: SchedulerState, step: Step, job: Job | None, unse
         _withdraw_for_deleted_job(scheduler, step, unsent, now)
         return True
     try:
-        matches = scheduler.candidates.for_job(job)
+        matches = scheduler.nodes.candidates.for_job(job)
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
     node = unsent.node
-    if node in matches.alive or node in dict(matches.refusing) or not scheduler.candidates.knows(node):
+    if node in matches.alive or node in dict(matches.refusing) or not scheduler.nodes.candidates.knows(node):
         return False
     if reassign(scheduler, step, unsent, "it was away"):
         return True
@@ -122,7 +122,7 @@ def _handle_absence(scheduler: SchedulerState, step: Step, job: Job | None, unse
     elif len(scheduler.runs[unsent.job, unsent.group].executions) > 1:  # It was drained, removed or given other tags.
         results.withdraw(scheduler, step, job, unsent)
         return True
-    elif node in scheduler.spools:
+    elif node in scheduler.nodes.spools:
         return False
     results.end_execution(scheduler, step, results.mark_lost(unsent, now, ""), now)
     return True

@@ -42,7 +42,7 @@ class DueFires:
         self.ends_step = False
         """Whether the step should take no more turns, because a rename needs one that ends with a second."""
         is_late = scheduler.timeline.is_due(now - MAX_LAG_IN_ORDER_NS)
-        self.in_order = not (is_late or scheduler.waiting.deferred)
+        self.in_order = not (is_late or scheduler.fair_queue.deferred)
         self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
         """What is noted for late fires, if the cluster is behind."""
         self.overdue: dict[object, list[TimeNs]] = {}

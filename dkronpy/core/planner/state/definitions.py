@@ -1,6 +1,6 @@
 """The job definitions that the leader schedules by, and the edits that it has yet to adopt (switch to).
 
-A fire is a time at which a job is due, and the cursor marks up to which fire the leader has decided. Before the leader
+The cursor marks up to which fire the leader has decided. Before the leader
 adopts an edit, it must decide the job's backlog: its past fires that have no outcome yet."""
 
 from collections import deque

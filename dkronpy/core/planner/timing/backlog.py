@@ -1,4 +1,4 @@
-"""Decides a job's backlog: past fires (scheduled times) for which the leader has not yet committed an outcome.
+"""Decides a job's backlog: past fires for which the leader has not yet committed an outcome.
 
 A backlog comes from downtime (see `Sweep`), or from an edit that the leader saw late. It is a list of time spans, each
 with the definition that applied then, and is decided oldest first, in portions that fit into a commit. The adopted

@@ -1,6 +1,6 @@
 """Corrects what a leader decided while its clock was ahead.
 
-Such a leader has handled fires (scheduled times) that are not due yet, and has moved the cursor, which marks its
+Such a leader has handled fires that are not due yet, and has moved the cursor, which marks its
 progress, into the future. The cursor is set back. Fires that ran are remembered, so that they do not run again. The
 records of the other fires are deleted, so that they are decided again. No other stored time stays in the future."""
 

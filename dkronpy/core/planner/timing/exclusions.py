@@ -1,4 +1,4 @@
-"""Finds the fires (scheduled times) that must not run, because a calendar excludes them or they already ran early."""
+"""Finds the fires that must not run, because a calendar excludes them or they already ran early."""
 
 import functools
 import logging

@@ -1,4 +1,4 @@
-"""Computes a job's fires (the times at which it is due)."""
+"""Computes a job's fires."""
 
 from collections.abc import Callable
 from typing import Final

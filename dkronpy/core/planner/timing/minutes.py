@@ -1,4 +1,4 @@
-"""Counts a job's fires (scheduled times) per minute, at the same cost however often the job fires within a minute."""
+"""Counts a job's fires per minute, at the same cost however often the job fires within a minute."""
 
 from collections.abc import Iterator
 

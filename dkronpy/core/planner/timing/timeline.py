@@ -1,4 +1,4 @@
-"""Keeps the next fire (due time) of every job in order."""
+"""Keeps the next fire of every job in order."""
 
 import heapq
 from collections import Counter, defaultdict

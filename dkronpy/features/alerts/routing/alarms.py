@@ -68,7 +68,7 @@ def evaluate_alarms(alerts: AlertState, batch: NotificationBatch) -> Incremental
 def _delayed_until(scheduler: SchedulerState, alarm: Alarm) -> TimeNs:
     """Return until when the notification of an alarm is delayed. An absent node may only be rebooting. If the node is
     already back, its alarm will end soon."""
-    if any(member.name == alarm.node and member.is_alive for member in scheduler.members):
+    if any(member.name == alarm.node and member.is_alive for member in scheduler.nodes.members):
         return scheduler.now + MINUTE
     return alarm.since + REBOOT_GRACE_NS if alarm.node else 0
 

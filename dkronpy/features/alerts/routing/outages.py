@@ -226,7 +226,7 @@ def record_failed_run(
     lost_on = [
         execution.node for execution in failed if execution.state in (ExecutionState.LOST, ExecutionState.MISSED)
     ]
-    away = [node for node in lost_on if node not in alerts.scheduler.spools]  # only connected nodes have an entry
+    away = [node for node in lost_on if node not in alerts.scheduler.nodes.spools]  # only connected nodes have an entry
     node = away[0] if away and len(away) == len(failed) else ""
     where = [execution.node for execution in failed]
     problem = RunProblem(OutageKind.FAILED, run.group, run.ended_at, "", node, where, cause, run.is_user_triggered)
@@ -258,10 +258,10 @@ def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Exe
 def find_absent_node(scheduler: SchedulerState, state: JobState, job: Job) -> str:
     """Return the first node that could run the job and may come back; "" if there is none."""
     try:
-        absent = scheduler.candidates.for_job(job).absent
+        absent = scheduler.nodes.candidates.for_job(job).absent
     except ValueError:  # the tags are invalid: see `find_nodes`
         return ""
-    return absent[0][0] if absent else next(iter(unknown_last_node(state, scheduler.candidates)), "")
+    return absent[0][0] if absent else next(iter(unknown_last_node(state, scheduler.nodes.candidates)), "")
 
 
 def record_displaced_run(

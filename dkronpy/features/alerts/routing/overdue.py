@@ -61,7 +61,7 @@ def _check_job(alerts: AlertState, step: Step, name: str, ended: set[ExecutionKe
             if overdue is None:
                 continue
             kind, detail = overdue
-            node = "" if execution.reported or execution.node in scheduler.spools else execution.node
+            node = "" if execution.reported or execution.node in scheduler.nodes.spools else execution.node
             if _is_recorded(scheduler, job.name, kind, node, by_hand=run.is_user_triggered):
                 _block_dependents_again(alerts, step, job, execution)
                 continue

@@ -184,12 +184,12 @@ def behind_faults(host: FeatureHost) -> FaultsByAlarm:
 def _describe_waiting_work(lead: LeaderView) -> str:
     scheduler = lead.scheduler
     if lead.lag_seconds < OVERLOADED_AFTER_NS / SECOND:
-        if scheduler.waiting.sizes[Work.QUEUED_RUN]:
+        if scheduler.fair_queue.sizes[Work.QUEUED_RUN]:
             duration = format_approximate_duration((lead.now() - scheduler.load.since) / SECOND)
             return f"Queued runs have been waiting for busy nodes for {duration}."
         if waiting := sum(len(line.groups) for lines in scheduler.triggers.lines.values() for line in lines.values()):
             return f"A burst of triggered runs is due, with {waiting:,} yet to start."
-        if waiting := scheduler.waiting.sizes[Work.RETRY]:
+        if waiting := scheduler.fair_queue.sizes[Work.RETRY]:
             return f"A burst of retries is due, with {waiting:,} yet to start."
     return f"The oldest run that waits was due {format_approximate_duration(lead.lag_seconds)} ago."
 

@@ -229,9 +229,11 @@ class Watchdog:
         impaired = {node for node, faults in reported.items() if faults.keys() & START_FAILURE_CHECK.causes}
         if lead is not None:
             for node in self._impaired_nodes - impaired:
-                lead.scheduler.start_failures.clear_node(node)
+                lead.scheduler.nodes.start_failures.clear_node(node)
         self._impaired_nodes = impaired
-        failing = lead.scheduler.start_failures.failing_nodes(host.now()) if lead is not None else dict[str, str]()
+        failing = (
+            lead.scheduler.nodes.start_failures.failing_nodes(host.now()) if lead is not None else dict[str, str]()
+        )
         return {node: {"starts": [reason]} for node, reason in failing.items() if node in in_service}
 
     def _unconfirmed_alarms(self) -> set[str]:

@@ -10,9 +10,9 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
-from dkronpy.core.planner.adoption import MAX_EXPIRIES_PER_STEP
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.purges import MAX_EXPIRIES_PER_STEP
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND

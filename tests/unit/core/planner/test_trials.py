@@ -30,8 +30,8 @@ def leader(*trials: str, job: Job = JOB) -> SchedulerState:
         cursor=Cursor(NOW), pause=None,
     )  # fmt: skip
     scheduler = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
-    scheduler.spools = {"x": "spool", "y": "spool"}
-    scheduler.members = [Member(node, "127.0.0.1", 1, {}) for node in scheduler.spools]
+    scheduler.nodes.spools = {"x": "spool", "y": "spool"}
+    scheduler.nodes.members = [Member(node, "127.0.0.1", 1, {}) for node in scheduler.nodes.spools]
     for name in trials:
         scheduler.inbox.states.append((name, JobState(purge=NOW, kept=True, trial=msgspec.json.encode(job).decode())))
         scheduler.inbox.triggers.append((name, NOW, TriggerRecord(NOW)))

@@ -1,0 +1,60 @@
+"""Everything that the planner knows about the nodes."""
+
+from collections.abc import Collection, Mapping, Sequence
+
+from dkronpy.core.model.nodes.member import Member, with_limits
+from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
+from dkronpy.core.planner.placement.roster import NodeRoster
+from dkronpy.core.planner.placement.start_failures import StartFailures
+from dkronpy.core.planner.placement.targeting import CandidateNodes
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import TimeNs
+
+
+class NodeTable:
+    """The leader sets `members`, `suspected`, `drained` and `spools` before each plan."""
+
+    def __init__(self, limits: NodeLimitsRegistry, roster: NodeRoster) -> None:
+        self.members: Sequence[Member] = ()
+        self.suspected: Collection[str] = ()
+        """Nodes that have missed a gossip probe. If such a node is dead, its session still lasts a few seconds."""
+        self.drained: Collection[str] = ()
+        """Nodes that tags no longer pick."""
+        self.spools: Mapping[str, str] = {}
+        """The spool id of each node that is connected to the leader. This shows a dead node sooner than gossip does."""
+        self.limits = limits
+        self.roster = roster
+        self.candidates = CandidateNodes()
+        """The nodes that tags pick from in the current plan."""
+        self.start_failures = StartFailures()
+
+    @property
+    def targets(self) -> Sequence[Member]:
+        """The members that tags may pick, with their limits."""
+        members = with_limits(self.members, self.limits.by_node)
+        if not self.drained:
+            return members
+        return [member for member in members if member.name not in self.drained]
+
+    def deprioritized(self, job: str, now: TimeNs) -> set[str]:
+        """Return the nodes that get the job's runs only if no others fit."""
+        return self.start_failures.deprioritized_nodes(job, now).union(self.suspected)
+
+    def update(self, now: TimeNs) -> set[str] | None:
+        """Update the `candidates`. Return None if they are current, or else the result of `changed_since`."""
+        self.roster.update(self.members, now)
+        members = with_limits(self.roster.members, self.limits.by_node)
+        if self.candidates.is_current(members, self.drained, self.spools):
+            return None
+        before = self.candidates
+        self.candidates = CandidateNodes(members, self.drained, self.spools)
+        self.limits.forget_unknown_nodes(self.candidates, now)
+        return self.candidates.changed_since(before)
+
+    @property
+    def has_unwritten(self) -> bool:
+        return bool(self.limits.unwritten or self.roster.unwritten)
+
+    def write(self, step: Step) -> None:
+        self.limits.write(step)
+        self.roster.write(step)
