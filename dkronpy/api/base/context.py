@@ -23,7 +23,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.references import Reference, ReferenceKind
-from dkronpy.core.planner.teams import may_run_on
+from dkronpy.core.planner.definitions.teams import may_run_on
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.units import TimeNs

@@ -10,7 +10,7 @@ from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.options.hidden_options import mask_hidden_options
-from dkronpy.core.planner.timing.exclusions import early_fires
+from dkronpy.core.planner.timing.early_fires import early_fires
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import TimeNs

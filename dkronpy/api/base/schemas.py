@@ -20,7 +20,7 @@ from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.records import Drain, Pause
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, Reason, Trigger, TriggerOrigin
 from dkronpy.core.options.checks import CheckStatus
-from dkronpy.core.planner.counters import usual_duration
+from dkronpy.core.planner.results.counters import usual_duration
 from dkronpy.core.values.document import writable_fields
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DurationNs, TimeNs

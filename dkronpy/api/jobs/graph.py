@@ -16,8 +16,8 @@ from dkronpy.core.model.dependency import Dependency, ParentOutcome, RequiredPar
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.runs.execution import ParentRun
-from dkronpy.core.planner.ancestry.kinship import Kinship
-from dkronpy.core.planner.chains import find_reachable
+from dkronpy.core.planner.chains.graph import find_reachable
+from dkronpy.core.planner.chains.kinship import Kinship
 from dkronpy.core.values.units import TimeNs, format_duration
 from dkronpy.storage.catalog.chains import find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of, unfinished_executions

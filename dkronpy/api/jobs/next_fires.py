@@ -7,7 +7,7 @@ from typing import Final
 
 from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.visibility import Visibility
-from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
+from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror

@@ -22,7 +22,7 @@ from dkronpy.core.model.backup_fields import BackupSet, parse_counters
 from dkronpy.core.model.job import Job, count_dependents
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.options.dkron_compat import Notes, amend_command
-from dkronpy.core.planner.counters import restore_counters
+from dkronpy.core.planner.results.counters import restore_counters
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror

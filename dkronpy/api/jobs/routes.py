@@ -30,6 +30,7 @@ from dkronpy.api.jobs.validation import (
     name_in,
     validate_job,
 )
+from dkronpy.core.dkron_compat import lowercase_keys
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.parameter import build_trigger_env
@@ -38,7 +39,6 @@ from dkronpy.core.model.trigger_requests import TriggerSpec, parse_trigger, to_t
 from dkronpy.core.model.unknown_fields import MAX_REPORTED_FIELDS, find_unknown_fields
 from dkronpy.core.options.dkron_compat import Notes
 from dkronpy.core.options.hidden_options import find_marker_fields, restore_hidden_options
-from dkronpy.core.planner.dkron_compat import lowercase_keys
 from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.fields import SpecError, check_name
 from dkronpy.core.values.units import TimeNs

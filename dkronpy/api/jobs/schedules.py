@@ -18,7 +18,8 @@ from dkronpy.api.jobs.graph import describe_dependency
 from dkronpy.api.jobs.validation import find_budget_errors, validate_timing
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import TIMING_FIELDS, Job
-from dkronpy.core.planner.timing.exclusions import Exclusions, early_fires
+from dkronpy.core.planner.timing.early_fires import early_fires
+from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule, describe_fire
 from dkronpy.core.schedule.description import describe_schedule as describe

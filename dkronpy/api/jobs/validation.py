@@ -8,6 +8,7 @@ from typing import Any, Final, cast
 import msgspec
 
 from dkronpy.api.jobs.timing_mistakes import find_timing_errors, find_timing_mistakes
+from dkronpy.core.dkron_compat import amend_dkron_job, lowercase_keys
 from dkronpy.core.model.auth.credentials import find_job_secrets, unknown_secret_message
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
@@ -24,7 +25,6 @@ from dkronpy.core.options.options import OptionType, option_types
 from dkronpy.core.options.processors import PROCESSORS, check_processors
 from dkronpy.core.options.script_fields import expand_script, find_script_mistakes, nest_script
 from dkronpy.core.options.text_mistakes import find_misplaced_secrets, find_text_mistakes
-from dkronpy.core.planner.dkron_compat import amend_dkron_job, lowercase_keys
 from dkronpy.core.planner.timing.exclusions import Exclusions, blackout_spans
 from dkronpy.core.planner.timing.fires import (
     cached_next_fire,

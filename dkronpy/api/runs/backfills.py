@@ -22,8 +22,15 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import MAX_BACKFILL_FIRES, Backfill, BackfillPolicy, IdempotentRequest
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution
-from dkronpy.core.planner import backfills as planner
-from dkronpy.core.planner.chains import find_side_parents, find_steps
+from dkronpy.core.planner.chains.graph import find_side_parents, find_steps
+from dkronpy.core.planner.starting.backfills import backfill_progress, is_backfill_in_flight
+from dkronpy.core.planner.timing.backfill_selection import (
+    BackfillOmission,
+    BackfillSelection,
+    JobPast,
+    TooManyFiresError,
+    select_fires,
+)
 from dkronpy.core.planner.timing.backlog import is_decided
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import ScheduleError
@@ -71,12 +78,10 @@ def _parse(data: dict[str, Any], job: Job, now: TimeNs) -> tuple[BackfillRequest
     return spec, spec.start - 1, end
 
 
-def _select_fires(
-    job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, past: planner.JobPast
-) -> planner.BackfillSelection:
+def _select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, past: JobPast) -> BackfillSelection:
     try:
-        return planner.select_fires(job, start, end, policy, past)
-    except planner.TooManyFiresError:
+        return select_fires(job, start, end, policy, past)
+    except TooManyFiresError:
         message = f"there are more than {MAX_BACKFILL_FIRES} runs in this range: choose a shorter one"
         raise invalid("from", message) from None
     except ScheduleError as error:
@@ -122,7 +127,7 @@ class BackfillChoiceSchema(msgspec.Struct, frozen=True):
 
     fires: list[Timestamp]
     """Oldest first."""
-    left_out: dict[planner.BackfillOmission, int]
+    left_out: dict[BackfillOmission, int]
     """The number of fires in the range that are left out, by reason."""
     backfill: BackfillSchema | None
     """Null if there was nothing to run, or after a dry run."""
@@ -140,7 +145,7 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         stored = self._mirror.backfills.get(replayed.job)
         if stored is None or str(stored.value.since) != replayed.id:
             raise result_gone("its backfill")
-        left_out = {planner.BackfillOmission(reason): count for reason, count in replayed.left_out.items()}
+        left_out = {BackfillOmission(reason): count for reason, count in replayed.left_out.items()}
         return self._respond_created(request, replayed.job, stored.value, left_out)
 
     @route("GET /v1/backfills", Permission.VIEW)
@@ -180,7 +185,7 @@ class BackfillRoutes(ContextResource, tag="jobs"):
             raise HttpError(409, detail)
         before: _TimeRanges = ()
         if old is not None:
-            progress = planner.backfill_progress(old.value, state_of(self._mirror, name))
+            progress = backfill_progress(old.value, state_of(self._mirror, name))
             if not progress.ended and not spec.dry_run:
                 detail = f"a backfill of job {name!r} is still running: wait until it has ended, or cancel it"
                 raise HttpError(409, detail)
@@ -201,7 +206,7 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         return self._respond_created(request, name, backfill, choice.left_out)
 
     def _respond_created(
-        self, request: Request, name: str, backfill: Backfill, left_out: dict[planner.BackfillOmission, int]
+        self, request: Request, name: str, backfill: Backfill, left_out: dict[BackfillOmission, int]
     ) -> JsonResponse[BackfillChoiceSchema]:
         fires = [*map(format_rfc3339, backfill.fires)]
         warning = self._warn_of_side_parents(request, name)
@@ -212,7 +217,7 @@ class BackfillRoutes(ContextResource, tag="jobs"):
     async def cancel_backfill(self, request: Request, name: JobName) -> BackfillSchema:
         """Start no more fires of the job's backfill. Runs in flight continue."""
         stored = self._require_newest(name)
-        if planner.backfill_progress(stored.value, state_of(self._mirror, name)).ended:
+        if backfill_progress(stored.value, state_of(self._mirror, name)).ended:
             raise HttpError(409, f"the backfill of job {name!r} has already ended")
         cancelled = await self._catalog.backfills.cancel(name, by=author_of(request))
         return self._describe(request, name, cancelled or stored.value)
@@ -246,12 +251,10 @@ class BackfillRoutes(ContextResource, tag="jobs"):
             raise HttpError(404, f"job {name!r} has had no backfill")
         return backfill
 
-    async def _read_past(
-        self, job: Job, since: TimeNs, until: TimeNs | None, backfilled: _TimeRanges
-    ) -> planner.JobPast:
+    async def _read_past(self, job: Job, since: TimeNs, until: TimeNs | None, backfilled: _TimeRanges) -> JobPast:
         cursor = self._mirror.cursor
         state = state_of(self._mirror, job.name)
-        return planner.JobPast(
+        return JobPast(
             edits=await self._catalog.jobs.list_edits(job.name),
             executions=await self._read_executions(job.name, since, until),
             backfilled=backfilled,
@@ -271,9 +274,9 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         return executions + [execution for execution in older if execution.last > since]
 
     def _describe(self, request: Request, name: str, backfill: Backfill) -> BackfillSchema:
-        progress = planner.backfill_progress(backfill, state_of(self._mirror, name))
+        progress = backfill_progress(backfill, state_of(self._mirror, name))
         executions = (stored.value for stored in self._mirror.executions.get(name, {}).values())
-        in_flight = {execution.group for execution in executions if planner.is_backfill_in_flight(execution)}
+        in_flight = {execution.group for execution in executions if is_backfill_in_flight(execution)}
         if progress.ended:
             unfinished = progress.started < len(backfill.fires)
             state = BackfillState.CANCELLED if unfinished else BackfillState.FINISHED

@@ -8,7 +8,7 @@ from typing import Final
 from dkronpy.api.base.context import ContextUser
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
-from dkronpy.core.planner.external_runs import MAX_EARLY_START_NS
+from dkronpy.core.planner.results.external_runs import MAX_EARLY_START_NS
 from dkronpy.core.planner.timing.backlog import edit_in_force
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule

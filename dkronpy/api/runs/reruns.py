@@ -22,7 +22,7 @@ from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, TriggerOrigin
 from dkronpy.core.model.trigger_requests import RerunSpec, TriggerSpec, to_trigger
-from dkronpy.core.planner.chains import find_reachable, find_side_parents, find_steps
+from dkronpy.core.planner.chains.graph import find_reachable, find_side_parents, find_steps
 from dkronpy.core.planner.run import Run
 from dkronpy.core.related_runs.reruns import NodeChoice, RerunError, RunSeries, build_rerun, choose_nodes, rerun_command
 from dkronpy.core.schedule.wording import job_time_formatter

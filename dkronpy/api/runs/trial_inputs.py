@@ -13,7 +13,7 @@ from dkronpy.core.model.dependency import Parent, ParentOutcome
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ExecutionState, ParentRun
-from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_record
+from dkronpy.core.planner.chains.parent_runs import as_parent_run, fit_into_record
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.rules import FAILED_STATES
 

@@ -11,7 +11,7 @@ import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory, KillExecution
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
-from dkronpy.core.planner.results import MAX_ERROR_CHARS, adds_to_result, find_never_started, with_result
+from dkronpy.core.planner.results.executions import MAX_ERROR_CHARS, adds_to_result, find_never_started, with_result
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history import contract

@@ -28,12 +28,12 @@ from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
 from dkronpy.core.model.runs.execution import OutputChunk
-from dkronpy.core.planner.counters import DigestPosition
 from dkronpy.core.planner.missing_nodes import awaits_its_node
 from dkronpy.core.planner.plan import plan
-from dkronpy.core.planner.results import OUT_OF_CONTACT_ERROR
+from dkronpy.core.planner.results.executions import OUT_OF_CONTACT_ERROR
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.rename import RenameStage
+from dkronpy.core.planner.state.state_table import DigestPosition
 from dkronpy.core.planner.step import PendingDispatch, Step
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, TimeNs

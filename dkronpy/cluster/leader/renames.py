@@ -21,7 +21,7 @@ from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import ExecutionState
-from dkronpy.core.planner.chains import find_steps
+from dkronpy.core.planner.chains.graph import find_steps
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.planner.step import Step

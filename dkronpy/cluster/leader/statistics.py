@@ -19,7 +19,7 @@ from dkronpy.cluster.metrics.job_metrics import JobRow, QuantileValues, add_to_d
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.runs.statistics import JobStatistics
-from dkronpy.core.planner.counters import DigestPosition
+from dkronpy.core.planner.state.state_table import DigestPosition
 from dkronpy.storage.history.contract import History, HistoryError
 from dkronpy.util.buffers import trimmed
 from dkronpy.util.tasks import wait_for_event

@@ -2,22 +2,22 @@
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted, Inventory, KillExecution
-from dkronpy.core.model.runs.execution import ExecutionState, Reason
-from dkronpy.core.planner import results
 from dkronpy.core.planner.admission.load import HEARTBEAT_INTERVAL_NS, STALL_NS
-from dkronpy.core.planner.adoption import adopt_edits, purge_deleted_jobs
-from dkronpy.core.planner.backfills import check_backfills
-from dkronpy.core.planner.counters import reset_counters
-from dkronpy.core.planner.dependents import start_dependents
-from dkronpy.core.planner.due.attempts import enqueue_due_retries, killed_before_start, resend_dispatches
-from dkronpy.core.planner.external_runs import apply_reports, check_external_runs
-from dkronpy.core.planner.missing_nodes import Blocker
-from dkronpy.core.planner.queued import skip_queued_run, start_queued
+from dkronpy.core.planner.definitions.adoption import adopt_edits
+from dkronpy.core.planner.definitions.purging import purge_deleted_jobs, reset_cleared_counters
+from dkronpy.core.planner.inputs import take_inputs
+from dkronpy.core.planner.results import endings
+from dkronpy.core.planner.results.dependents import start_dependents
+from dkronpy.core.planner.results.external_runs import apply_reports, check_external_runs
+from dkronpy.core.planner.results.imported_runs import count_imported
 from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting.attempts import enqueue_due_retries, resend_dispatches
+from dkronpy.core.planner.starting.backfills import check_backfills
+from dkronpy.core.planner.starting.kills import apply_kills
+from dkronpy.core.planner.starting.queued import start_queued
+from dkronpy.core.planner.starting.trials import plan_trials
+from dkronpy.core.planner.starting.triggers import enqueue_due_triggers
 from dkronpy.core.planner.step import MAX_STEP_BYTES, Step, max_step_bytes
-from dkronpy.core.planner.trials import plan_trials
-from dkronpy.core.planner.triggers import cancel_trigger, count_imported, enqueue_due_triggers
 from dkronpy.core.planner.turns import take_turns
 from dkronpy.core.values.units import TimeNs
 
@@ -66,9 +66,9 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
 def _finish_runs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Runs end before others start: that frees their slots, and a run that is over must not count as an overlap."""
     apply_reports(scheduler, step, now)
-    results.apply_results(scheduler, step, now)
+    endings.apply_results(scheduler, step, now)
     start_dependents(scheduler, step, now)
-    results.remove_archived_runs(scheduler, step)
+    endings.remove_archived_runs(scheduler, step)
     check_external_runs(scheduler, step, now)
 
 
@@ -110,115 +110,3 @@ def _begin_step(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Ste
     parts = 8 if scheduler.load.is_behind else 2
     changes = min(max_changes * (parts - 1) // parts, max_changes - RESERVED_CHANGES)
     return Step(changes, max_bytes * (parts - 1) // parts)
-
-
-def take_inputs(scheduler: SchedulerState, now: TimeNs) -> None:
-    """Take everything from the inbox except results, which wait there until a commit has room for them."""
-    inbox = scheduler.inbox
-    while inbox.states:
-        name, state = inbox.states.popleft()
-        if not state.adopted:  # Otherwise this is the store's echo of the leader's own write.
-            scheduler.states.setdefault(name, state)
-        if state.trial:
-            scheduler.purges.due[name] = state.purge
-    while inbox.edits:
-        scheduler.add_edit(*inbox.edits.popleft())
-    while inbox.triggers:
-        name, group, record = inbox.triggers.popleft()
-        if (name, group) in scheduler.triggers.own:
-            scheduler.triggers.own.discard((name, group))
-        else:
-            scheduler.add_trigger(name, group, record)
-    while inbox.reports:
-        scheduler.reports.add(*inbox.reports.popleft())
-    while inbox.kills:
-        key, by = inbox.kills.popleft()
-        scheduler.kills.setdefault(key, by)
-        scheduler.kills.unhandled.append(key)  # A repeated request is sent again.
-    _forward_kills(scheduler)
-    while inbox.backfills:
-        scheduler.set_backfill(*inbox.backfills.popleft())
-    while inbox.inventories:
-        _reconcile_inventory(scheduler, *inbox.inventories.popleft())
-    scheduler.begin_edits(now)
-    scheduler.update_candidates()
-
-
-def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Inventory) -> None:
-    """Compare the executions that a node lists when it connects with the executions that it should have.
-
-    A dispatch from an earlier session can no longer start, so it is safe to send it again if the node's spool (its
-    directory of executions) lacks it. If the spool is a new one, as on an empty disk, the execution is lost."""
-    scheduler.nodes.start_failures.note_session(node, inventory.fault)
-    scheduler.nodes.limits.update(node, inventory.limits)
-    known = {status.key for status in inventory.executions}
-    for status in inventory.executions:
-        if status.ended is not None:
-            scheduler.inbox.ended.append(status.ended)
-        elif status.started is not None:
-            scheduler.inbox.started[status.key] = ExecutionStarted(status.key, status.started)
-    for execution in scheduler.runs.dispatched():
-        key = execution.key
-        if execution.node != node or key in known:
-            continue
-        if execution.spool and execution.spool != inventory.spool:
-            error = "the node came back with another spool: whether the execution ended is unknown"
-            scheduler.inbox.lost.append((key, error))
-        elif execution.state is ExecutionState.RUNNING:
-            scheduler.inbox.lost.append((key, "the node no longer knows the execution"))
-        else:
-            scheduler.inbox.resend[key] = None
-    scheduler.kills.unhandled.extend(
-        key for key in scheduler.kills if key[3] == node and key not in scheduler.kills.unhandled
-    )
-
-
-def _forward_kills(scheduler: SchedulerState) -> None:
-    """Extend each kill to the executions that took its target's place before the leader saw the request. The request
-    stays in the store until they have ended, so that the next leader does the same."""
-    unhandled = set(scheduler.kills.unhandled)
-    for key, by in list(scheduler.kills.items()):
-        execution = scheduler.runs.execution(key)
-        if execution is not None and not execution.state.is_final:
-            continue
-        successors = scheduler.runs.unfinished_successors(key)
-        for successor in successors:
-            scheduler.kills.request(successor, by)
-        if not successors and key not in unhandled:
-            scheduler.kills.unhandled.append(key)
-
-
-def apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """End executions, drop queued runs and cancel triggers, as requested."""
-    postponed: list[ExecutionKey] = []
-    while scheduler.kills.unhandled and step.has_room(4):
-        key = scheduler.kills.unhandled.popleft()
-        execution = scheduler.runs.execution(key)
-        if execution is None and not cancel_trigger(scheduler, step, key, now):
-            postponed.append(key)
-        elif execution is None or execution.state.is_final:
-            if execution is not None and execution.state is ExecutionState.LOST:  # Its node may just have returned.
-                step.kills.append(KillExecution(key))
-            if not scheduler.runs.unfinished_successors(key):
-                scheduler.kills.pop(key, None)
-                step.handled_requests.add(("kills", key))
-        elif execution.is_waiting:
-            cancelled = replace(execution, ended_by=scheduler.kills.pop(key))
-            skip_queued_run(scheduler, step, cancelled, Blocker(Reason.CANCELLED), now)
-            step.handled_requests.add(("kills", key))
-        elif execution.state is ExecutionState.QUEUED or execution.is_unsent:
-            results.end_execution(scheduler, step, killed_before_start(execution, now), now)
-        else:
-            step.kills.append(KillExecution(key, key in scheduler.kills.forced))
-    scheduler.kills.unhandled.extend(postponed)
-
-
-def reset_cleared_counters(scheduler: SchedulerState, step: Step) -> None:
-    """Reset the counters of jobs whose history was deleted on request."""
-    while scheduler.inbox.cleared and step.has_room(2):
-        name, until = scheduler.inbox.cleared.popleft()
-        step.handled_requests.add(("clears", name))
-        job = scheduler.known_job(name)
-        is_for_predecessor = job is not None and until < job.created
-        if name in scheduler.states and not is_for_predecessor:
-            step.set_state(scheduler.states, name, reset_counters(scheduler.states[name], until))

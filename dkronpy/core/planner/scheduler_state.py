@@ -21,7 +21,6 @@ from dkronpy.core.planner.admission.control import AdmissionControl, Verdict
 from dkronpy.core.planner.admission.fair_queue import FairQueue, Flow, Rank, Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck, Load
 from dkronpy.core.planner.admission.shares import destination_of
-from dkronpy.core.planner.counters import DigestPosition
 from dkronpy.core.planner.hooks import PlanObserver, SchedulingHold
 from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.nodes import NodeTable
@@ -34,6 +33,7 @@ from dkronpy.core.planner.state.purges import PurgeTable
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
+from dkronpy.core.planner.state.state_table import DigestPosition
 from dkronpy.core.planner.state.trigger_table import TriggerTable
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.planner.timing.exclusions import Exclusions

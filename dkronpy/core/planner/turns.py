@@ -5,14 +5,14 @@ from typing import Final
 from dkronpy.core.planner.admission.control import Verdict
 from dkronpy.core.planner.admission.fair_queue import Rank, Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck
-from dkronpy.core.planner.adoption import catch_up
-from dkronpy.core.planner.backfills import start_backfill_run
-from dkronpy.core.planner.due.attempts import start_retry
-from dkronpy.core.planner.due.fires import DueFires
-from dkronpy.core.planner.queued import start_queued_run
+from dkronpy.core.planner.definitions.adoption import catch_up
 from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting.attempts import start_retry
+from dkronpy.core.planner.starting.backfills import start_backfill_run
+from dkronpy.core.planner.starting.due_fires import DueFires
+from dkronpy.core.planner.starting.queued import start_queued_run
+from dkronpy.core.planner.starting.triggers import start_trigger
 from dkronpy.core.planner.step import MAX_TICKETS_PER_STEP, Step
-from dkronpy.core.planner.triggers import start_trigger
 
 _START: Final = {
     Work.TRIGGER: start_trigger,

@@ -9,14 +9,14 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, NodeResult, Reason, TriggerOrigin
-from dkronpy.core.planner.ancestry.kinship import is_same_cycle
-from dkronpy.core.planner.ancestry.parent_runs import (
+from dkronpy.core.planner.chains.graph import JobLookup
+from dkronpy.core.planner.chains.kinship import is_same_cycle
+from dkronpy.core.planner.chains.parent_runs import (
     MAX_RUN_BYTES_WITH_DATA,
     as_parent_run,
     fit_into_record,
     with_side_runs,
 )
-from dkronpy.core.planner.chains import JobLookup
 from dkronpy.core.planner.placement.targeting import MatchingNodes, node_count
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.fires import schedule_env

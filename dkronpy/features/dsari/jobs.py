@@ -10,7 +10,7 @@ import msgspec
 from dkronpy.api.jobs.validation import find_warnings, merge_patch, validate_job
 from dkronpy.core.model import names as job_names
 from dkronpy.core.model.job import Concurrency, HashMethod, Job
-from dkronpy.core.planner.placement.targeting import JOB_GROUP_KEY
+from dkronpy.core.planner.starting.run_variables import JOB_GROUP_KEY
 from dkronpy.core.schedule.hashing import weekday_change_note
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration

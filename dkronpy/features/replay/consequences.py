@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
-from dkronpy.core.planner.ancestry.kinship import Kinship
+from dkronpy.core.planner.chains.kinship import Kinship
 from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.units import DurationNs, TimeNs, format_duration
 from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings

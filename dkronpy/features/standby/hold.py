@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobState, JobStatus, StandbyResults
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.planner.ancestry.matching import MAX_WAITING_RUNS_PER_PARENT
-from dkronpy.core.planner.ancestry.parent_runs import fit_into_record
-from dkronpy.core.planner.counters import add_counter_difference
-from dkronpy.core.planner.dependents import trigger_dependent
+from dkronpy.core.planner.chains.matching import MAX_WAITING_RUNS_PER_PARENT
+from dkronpy.core.planner.chains.parent_runs import fit_into_record
 from dkronpy.core.planner.hooks import SchedulingHold
+from dkronpy.core.planner.results.counters import add_counter_difference
+from dkronpy.core.planner.results.dependents import trigger_dependent
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs

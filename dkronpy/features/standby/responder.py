@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from dkronpy.core.model.job_state import JobState, StandbyResults
-from dkronpy.core.planner.backfills import backfill_progress, is_backfill_in_flight
+from dkronpy.core.planner.starting.backfills import backfill_progress, is_backfill_in_flight
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.standby import model
 from dkronpy.features.standby.feed import ChangePage, StandbyFeed

@@ -18,9 +18,9 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, Cursor
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk, Trigger
 from dkronpy.core.model.runs.statistics import JobStatistics
-from dkronpy.core.planner.backfills import backfill_progress
+from dkronpy.core.planner.starting.backfills import backfill_progress
 from dkronpy.core.planner.state.rename import RenameStage
-from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
+from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import override_default_zone

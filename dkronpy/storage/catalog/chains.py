@@ -6,7 +6,7 @@ from functools import partial
 from dkronpy.core.model.dependency import find_ancestors
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.planner.chains import active_dependency, blocking_problem, find_broken_ancestors, is_urgent
+from dkronpy.core.planner.chains.graph import active_dependency, blocking_problem, find_broken_ancestors, is_urgent
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import is_spent, state_of
 from dkronpy.storage.catalog.mirror import Mirror

@@ -14,7 +14,7 @@ from dkronpy.core.model.job_state import AdoptionProgress, EarlyFires, JobState
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.planner.timing.backlog import find_undecided_ranges, sweep_ranges
-from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
+from dkronpy.core.planner.timing.early_fires import early_fires, pack_fires
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import TimeNs, TimeRange

@@ -19,9 +19,9 @@ from dkronpy.core.model.references import Reference, find_references, may_have_r
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.model.shared_values import with_shared_values
 from dkronpy.core.options import executors
+from dkronpy.core.planner.definitions.teams import Teams
 from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.planner.state.state_table import EncodedState, is_notable
-from dkronpy.core.planner.teams import Teams
 from dkronpy.core.schedule.zones import set_default_zone
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.compiler import ScheduleCompiler

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.core.planner import results
+from dkronpy.core.planner.results import endings
 from dkronpy.features.replay.findings import DecisionTopic
 from dkronpy.features.replay.period import replay
 from dkronpy.features.replay.recording import END_OF_TIME_NS
@@ -51,6 +51,6 @@ def test_a_history_with_a_crash_a_pause_and_edits_has_no_differences(
         agent.post("/v1/jobs/fails/toggle")
         until(lambda: not agent.get("/v1/jobs/fails")["running"], 60, "its runs have ended")
         recording = read_recording_from_api(client, ["fails"], 1, lambda *_: None)
-    monkeypatch.setattr(results, "plan_retry", lambda *_, **__: None)
+    monkeypatch.setattr(endings, "plan_retry", lambda *_, **__: None)
     first, *_ = replay(recording, ["fails"], 1, END_OF_TIME_NS // 2, "UTC").deviations
     assert first[1:] == ("fails", DecisionTopic.RETRY, "attempt 2 after 1s", "no attempt 2")

@@ -8,11 +8,11 @@ from msgspec.structs import asdict, replace
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentMatch, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Concurrency, Job
-from dkronpy.core.planner import dependents
 from dkronpy.core.planner.admission import control
 from dkronpy.core.planner.admission.load import Bottleneck, Load
-from dkronpy.core.planner.ancestry.kinship import Kinship
-from dkronpy.core.planner.chains import find_side_parents
+from dkronpy.core.planner.chains.graph import find_side_parents
+from dkronpy.core.planner.chains.kinship import Kinship
+from dkronpy.core.planner.results import dependents
 from dkronpy.core.planner.run import Run
 from dkronpy.core.related_runs.reruns import build_rerun
 from dkronpy.core.values.units import DAY, SECOND

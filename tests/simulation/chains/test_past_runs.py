@@ -10,7 +10,7 @@ from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.runs.execution import ChainContext, Execution, TriggerOrigin
-from dkronpy.core.planner.placement.local_dates import build_date_env
+from dkronpy.core.planner.starting.local_dates import build_date_env
 from dkronpy.core.planner.timing.fires import compile_schedule, readable_schedule
 from dkronpy.core.schedule.base import upcoming_fires
 from dkronpy.core.values.times import parse_rfc3339

@@ -7,7 +7,7 @@ import pytest
 
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
-from dkronpy.core.planner.timing.exclusions import pack_fires, unpack_fires
+from dkronpy.core.planner.timing.early_fires import pack_fires, unpack_fires
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_scheduling import run

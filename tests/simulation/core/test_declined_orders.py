@@ -302,7 +302,7 @@ def test_a_declined_order_is_not_repeated_while_its_report_waits() -> None:
     world.full = set()
     world.set_runner(report.key[3], works=True)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("dkronpy.core.planner.results.apply_results", lambda *_: None)
+        patch.setattr("dkronpy.core.planner.results.endings.apply_results", lambda *_: None)
         world.scheduler.inbox.ended.append(report)
         assert plan(world.scheduler, world.now, 100) is None
     world.advance(3 * SECOND)

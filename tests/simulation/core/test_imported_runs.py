@@ -6,9 +6,9 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import ImportedRuns
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
-from dkronpy.core.planner.counters import reset_counters
-from dkronpy.core.planner.placement.targeting import build_automatic_env
-from dkronpy.core.planner.triggers import MAX_RUNS_PER_IMPORT, split_import_requests
+from dkronpy.core.planner.results.counters import reset_counters
+from dkronpy.core.planner.results.imported_runs import MAX_RUNS_PER_IMPORT, split_import_requests
+from dkronpy.core.planner.starting.run_variables import build_automatic_env
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.world import World

@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
-from dkronpy.core.planner.queued import NEWEST_ONLY_POLICIES
+from dkronpy.core.planner.starting.queued import NEWEST_ONLY_POLICIES
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_scheduling import check, quiet, run

@@ -16,7 +16,7 @@ from dkronpy.core.model.job import Job, RetryPolicy
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.records import Backfill, BackfillPolicy, TriggerRecord
-from dkronpy.core.planner.backfills import backfill_progress
+from dkronpy.core.planner.starting.backfills import backfill_progress
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES

@@ -16,7 +16,7 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.planner.admission import control, load
 from dkronpy.core.planner.admission.load import Bottleneck
-from dkronpy.core.planner.due import fires
+from dkronpy.core.planner.starting import due_fires
 from dkronpy.core.planner.step import PendingDispatch, Step
 from dkronpy.core.planner.timing import timeline
 from dkronpy.core.values.units import MILLISECOND, SECOND
@@ -205,7 +205,7 @@ def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:
 
 
 def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fires, "MAX_TICKETS_PER_STEP", 20)
+    monkeypatch.setattr(due_fires, "MAX_TICKETS_PER_STEP", 20)
     world = SlowWorld(2)
     world.take_lead()
     add_burst(world, 200, schedule="2 * * * * *")
@@ -217,7 +217,7 @@ def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest
 
 
 def test_other_jobs_do_not_wait_until_a_burst_is_sorted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fires, "MAX_TICKETS_PER_STEP", 10)
+    monkeypatch.setattr(due_fires, "MAX_TICKETS_PER_STEP", 10)
     world = SlowWorld(2)
     world.take_lead()
     add_burst(world, 400, schedule="2 * * * * *")

@@ -10,7 +10,8 @@ from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.job import Catchup, Concurrency, Job
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Reason
-from dkronpy.core.planner import dependents, queued, results, starting, triggers
+from dkronpy.core.planner.results import dependents, endings
+from dkronpy.core.planner.starting import decisions, queued, triggers
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.timing import exclusions, fires
 from dkronpy.core.schedule import parse
@@ -109,31 +110,31 @@ CHANGES: dict[str, tuple[DecisionTopic, tuple[object, str, Any]]] = {
     "catch-up": (DecisionTopic.OUTCOME, with_job(exclusions, "too_late_reason", 0, setting(catchup=Catchup(HOUR)))),
     "overlap allowed": (
         DecisionTopic.OUTCOME,
-        with_job(starting, "find_blocker", 1, swapping(Concurrency.FORBID, Concurrency.ALLOW)),
+        with_job(decisions, "find_blocker", 1, swapping(Concurrency.FORBID, Concurrency.ALLOW)),
     ),
     "overlap forbidden": (
         DecisionTopic.OUTCOME,
-        with_job(starting, "find_blocker", 1, swapping(Concurrency.ALLOW, Concurrency.FORBID)),
+        with_job(decisions, "find_blocker", 1, swapping(Concurrency.ALLOW, Concurrency.FORBID)),
     ),
     "a longer queue": (
         DecisionTopic.OUTCOME,
-        with_job(starting, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit + 1)),
+        with_job(decisions, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit + 1)),
     ),
     "a shorter queue": (
         DecisionTopic.OUTCOME,
-        with_job(starting, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit - 1)),
+        with_job(decisions, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit - 1)),
     ),
     "one more place": (DecisionTopic.OUTCOME, places(1)),
     "one place less": (DecisionTopic.QUEUE, places(-1)),
     "replacing": (DecisionTopic.QUEUE, (queued, "NEWEST_ONLY_POLICIES", set())),
     "more retries": (
         DecisionTopic.RETRY,
-        with_job(results, "plan_retry", 0, lambda job: replace(job, retries=job.retries + 1)),
+        with_job(endings, "plan_retry", 0, lambda job: replace(job, retries=job.retries + 1)),
     ),
-    "no retries": (DecisionTopic.RETRY, with_job(results, "plan_retry", 0, setting(retries=0))),
+    "no retries": (DecisionTopic.RETRY, with_job(endings, "plan_retry", 0, setting(retries=0))),
     "back-off": (
         DecisionTopic.RETRY,
-        with_job(results, "plan_retry", 0, lambda job: replace(job, retry=replace(job.retry, factor=3))),
+        with_job(endings, "plan_retry", 0, lambda job: replace(job, retry=replace(job.retry, factor=3))),
     ),
     "dependents of failures": (DecisionTopic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: True)),
     "no dependents": (DecisionTopic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: False)),

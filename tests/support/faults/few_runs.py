@@ -3,7 +3,7 @@
 import sys
 
 from dkronpy.cli.main import main
-from dkronpy.core.planner.state import load
+from dkronpy.core.planner.admission import load
 
 if __name__ == "__main__":
     load.MAX_RUNS_IN_FLIGHT = load.HEADROOM_FACTOR = 1

@@ -1,1 +1,1 @@
-"""Chooses the nodes on which a run starts."""
+"""Knows the nodes, and chooses those on which a run starts."""

@@ -1,1 +1,1 @@
-"""The parts of the scheduler state: its runs, their queue, and the snapshot from which it is loaded."""
+"""The parts of the scheduler state, and the snapshot from which it is loaded."""

@@ -13,7 +13,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Sweep
 from dkronpy.core.planner.admission.fair_queue import Rank
-from dkronpy.core.planner.chains import is_urgent
+from dkronpy.core.planner.chains.graph import is_urgent
 from dkronpy.core.planner.state.state_table import StateTable
 from dkronpy.core.planner.timing.backlog import (
     BacklogSpan,
@@ -23,7 +23,7 @@ from dkronpy.core.planner.timing.backlog import (
     sweep_ranges,
 )
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
-from dkronpy.core.planner.timing.exclusions import early_fires
+from dkronpy.core.planner.timing.early_fires import early_fires
 from dkronpy.core.planner.timing.fires import is_follow_up, next_fire, with_spread
 from dkronpy.core.planner.timing.preparation import PreparedTimeline, compile_or_log
 from dkronpy.core.planner.timing.timeline import FireTimeline

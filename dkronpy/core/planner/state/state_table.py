@@ -17,6 +17,9 @@ _FIELD_TYPES: Final = GenericAlias(tuple, tuple(field.type for field in msgspec.
 _decode_fields: Final = msgspec.msgpack.Decoder(_FIELD_TYPES).decode
 _GOOD_STATUSES: Final = (JobStatus.SUCCESS, JobStatus.UNTRIGGERED)
 
+type DigestPosition = tuple[int, int]
+"""How far the history's digests include a job's run durations, as (`RunStatistics.origin`, observation number)."""
+
 
 class StoredState(Protocol):
     """A job's state as the mirror holds it."""

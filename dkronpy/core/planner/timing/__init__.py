@@ -1,1 +1,1 @@
-"""Computes when jobs are due (their fires), which fires are excluded, and which past fires are still undecided."""
+"""Computes when jobs are due, which fires are excluded, and which past fires are still undecided."""

@@ -18,7 +18,7 @@ from dkronpy.core.model.records import Cursor, Pause, merge_ranges
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import DefinitionTimeline, split_by_definition, sweep_ranges
-from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
+from dkronpy.core.planner.timing.early_fires import early_fires, pack_fires
 from dkronpy.core.planner.timing.fires import compile_schedule, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.values.units import SECOND, TimeNs, TimeRange

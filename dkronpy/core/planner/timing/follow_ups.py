@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import EarlierWork, JobState
 from dkronpy.core.model.runs.execution import Execution, Trigger
-from dkronpy.core.planner.ancestry.parent_runs import MAX_PARENT_RUNS_BYTES
+from dkronpy.core.planner.chains.parent_runs import MAX_PARENT_RUNS_BYTES
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.fires import is_follow_up, next_fire, readable_schedule
 from dkronpy.core.values.differences import json_size

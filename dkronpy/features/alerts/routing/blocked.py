@@ -12,7 +12,7 @@ from dkronpy.core.model.alert_state import RecipientKey, StagedNotificationLog
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind, Urgency
-from dkronpy.core.planner.chains import blocking_problem, find_broken_ancestors
+from dkronpy.core.planner.chains.graph import blocking_problem, find_broken_ancestors
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.outages import is_awaiting_notification, is_covered, mark_relapse

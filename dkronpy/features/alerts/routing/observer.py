@@ -8,11 +8,11 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason
-from dkronpy.core.planner.chains import blocking_problem
+from dkronpy.core.planner.chains.graph import blocking_problem
 from dkronpy.core.planner.hooks import PlanObserver, RunEnding
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import find_blocker
+from dkronpy.core.planner.starting.decisions import find_blocker
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs, format_whole_seconds
 from dkronpy.features.alerts.routing import outages

@@ -15,8 +15,8 @@ from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind
 from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.statistics import ExecutionSummary
-from dkronpy.core.planner.counters import DURATION_SAMPLE_SIZE, usual_duration
 from dkronpy.core.planner.missing_nodes import unknown_last_node
+from dkronpy.core.planner.results.counters import DURATION_SAMPLE_SIZE, usual_duration
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import next_fire

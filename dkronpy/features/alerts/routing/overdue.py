@@ -11,7 +11,7 @@ from dkronpy.core.model.job_state import last_finished_execution
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import AUTOMATIC_TRIGGERS, Execution, ExecutionState, Reason, Trigger
-from dkronpy.core.planner.counters import DURATION_SAMPLE_SIZE
+from dkronpy.core.planner.results.counters import DURATION_SAMPLE_SIZE
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import Outage
+from dkronpy.core.planner.definitions.teams import Teams
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.teams import Teams
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Alarm

@@ -13,7 +13,7 @@ from typing import Final
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.planner.timing.backlog import is_decided
-from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
+from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.storage.catalog.job_names import state_of

@@ -18,7 +18,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
-from dkronpy.core.planner.counters import usual_duration
+from dkronpy.core.planner.results.counters import usual_duration
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND
 from dkronpy.features.alerts.api.scope import AlertScope

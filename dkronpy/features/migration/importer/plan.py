@@ -23,9 +23,9 @@ from dkronpy.core.model.references import MAIL_SERVER, Reference, find_reference
 from dkronpy.core.model.runs.execution_spec import parse_execution
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
 from dkronpy.core.options.hidden_options import mask_hidden_options
-from dkronpy.core.planner.chains import find_reachable
-from dkronpy.core.planner.counters import restore_counters
+from dkronpy.core.planner.chains.graph import find_reachable
 from dkronpy.core.planner.placement.targeting import expected_members
+from dkronpy.core.planner.results.counters import restore_counters
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs

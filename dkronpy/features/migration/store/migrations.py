@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.chains import find_steps
+from dkronpy.core.planner.chains.graph import find_steps
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
 from dkronpy.features.migration.model.cutover_rules import (

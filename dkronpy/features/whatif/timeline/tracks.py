@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
-from dkronpy.core.planner.counters import usual_duration
 from dkronpy.core.planner.placement.targeting import CandidateNodes
+from dkronpy.core.planner.results.counters import usual_duration
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.planner.timing.minutes import count_fires_by_interval

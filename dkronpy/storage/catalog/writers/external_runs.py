@@ -15,8 +15,8 @@ from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_commo
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk, Reason, Trigger
 from dkronpy.core.model.runs.external_run_spec import ExternalRunSpec
 from dkronpy.core.model.runs.external_runs import HostReport
-from dkronpy.core.planner.external_runs import early_start_allowance, result_from_report
-from dkronpy.core.planner.results import MAX_ERROR_CHARS, with_result
+from dkronpy.core.planner.results.executions import MAX_ERROR_CHARS, with_result
+from dkronpy.core.planner.results.external_runs import early_start_allowance, result_from_report
 from dkronpy.core.planner.state.host_reports import EXTERNAL_RUN_RETENTION_NS
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.fires import readable_schedule

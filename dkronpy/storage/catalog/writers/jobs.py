@@ -17,7 +17,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.model.runs.statistics import RunStatistics
-from dkronpy.core.planner.counters import restore_counters
+from dkronpy.core.planner.results.counters import restore_counters
 from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import cached_next_fire, readable_schedule

@@ -10,7 +10,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import ClearHistoryRecord, IdempotentRequest, KillRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Trigger, execution_id
-from dkronpy.core.planner.triggers import split_import_requests
+from dkronpy.core.planner.results.imported_runs import split_import_requests
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, TimeNs
 from dkronpy.storage.catalog.job_names import find_new_name

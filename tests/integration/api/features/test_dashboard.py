@@ -13,7 +13,7 @@ from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, Drain
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
-from dkronpy.core.planner.timing.exclusions import pack_fires
+from dkronpy.core.planner.timing.early_fires import pack_fires
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
 from dkronpy.features.alerts.model.notification import Alarm, Notification
 from dkronpy.storage.catalog.keys import encode

@@ -8,7 +8,7 @@ import msgspec
 from dkronpy.cluster.leader.history_writer import MAX_BATCH_ITEMS, HistoryWriter
 from dkronpy.core.model.nodes.messages import ExecutionStatus, Inventory
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
-from dkronpy.core.planner.results import OUT_OF_CONTACT_ERROR, mark_lost
+from dkronpy.core.planner.results.executions import OUT_OF_CONTACT_ERROR, mark_lost
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import ExecutionQuery, History
 

@@ -12,7 +12,7 @@ from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress, Cursor, RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.timing.backlog import find_undecided_ranges
-from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
+from dkronpy.core.planner.timing.early_fires import early_fires, pack_fires
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror

@@ -15,7 +15,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Pause, RunRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.timing.clock_correction import REWIND_MARGIN_NS
-from dkronpy.core.planner.timing.exclusions import early_fires
+from dkronpy.core.planner.timing.early_fires import early_fires
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.history.contract import ExecutionQuery

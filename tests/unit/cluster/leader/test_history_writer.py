@@ -11,7 +11,7 @@ from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
 from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.options.checks import CheckStatus
-from dkronpy.core.planner.results import OUT_OF_CONTACT_ERROR, mark_lost
+from dkronpy.core.planner.results.executions import OUT_OF_CONTACT_ERROR, mark_lost
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError, HistoryFullError
 from dkronpy.storage.history.store.history import StoreHistory

@@ -24,7 +24,8 @@ from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS, JobStatistics
-from dkronpy.core.planner.counters import DigestPosition, count_execution, reset_counters
+from dkronpy.core.planner.results.counters import count_execution, reset_counters
+from dkronpy.core.planner.state.state_table import DigestPosition
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.util.tasks import cancel_and_wait
 from tests.support.storage.memory_history import MemoryHistory

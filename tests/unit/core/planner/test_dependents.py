@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentMatch
 from dkronpy.core.model.runs.execution import ParentRun
-from dkronpy.core.planner.ancestry.kinship import Kinship
-from dkronpy.core.planner.ancestry.matching import MAX_WAITING_RUNS_PER_PARENT, Join
+from dkronpy.core.planner.chains.kinship import Kinship
+from dkronpy.core.planner.chains.matching import MAX_WAITING_RUNS_PER_PARENT, Join
 
 AB = Dependency((Parent("a"), Parent("b")), window=10)
 

@@ -6,10 +6,10 @@ from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger, TriggerOrigin
-from dkronpy.core.planner.counters import count_execution, reset_counters
-from dkronpy.core.planner.placement.targeting import build_automatic_env
-from dkronpy.core.planner.results import MAX_RETURN_DATA_CHARS, with_result
+from dkronpy.core.planner.results.counters import count_execution, reset_counters
+from dkronpy.core.planner.results.executions import MAX_RETURN_DATA_CHARS, with_result
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.starting.run_variables import build_automatic_env
 from tests.support.mentions import Mentions
 
 SECOND = 1_000_000_000

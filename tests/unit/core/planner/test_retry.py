@@ -3,7 +3,7 @@
 from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
-from dkronpy.core.planner.results import plan_retry
+from dkronpy.core.planner.results.executions import plan_retry
 
 
 def test_a_refused_run_is_not_retried_on_the_same_node() -> None:

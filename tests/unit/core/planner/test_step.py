@@ -6,7 +6,7 @@ from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.cluster.leader.commit import step_to_operations
 from dkronpy.core.model.job_state import EarlyFires, JobState
 from dkronpy.core.planner.step import Step
-from dkronpy.core.planner.timing.exclusions import pack_fires
+from dkronpy.core.planner.timing.early_fires import pack_fires
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import MAX_COMMIT_BYTES, Put

@@ -7,7 +7,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import NotifyEvent, NotifySettings
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import RunStatistics
-from dkronpy.core.planner.counters import count_execution, reset_counters, usual_duration
+from dkronpy.core.planner.results.counters import count_execution, reset_counters, usual_duration
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.routing.outages import describe_anomaly
 from tests.support.mentions import Mentions

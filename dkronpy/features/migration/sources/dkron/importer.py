@@ -1,6 +1,6 @@
 """Converts jobs and executions that were read from Dkron, or from another dkronpy cluster, for an import.
 
-Values that are merely invalid here are left to `core/planner/dkron_compat.py`, which the API uses, too. The rules in
+Values that are merely invalid here are left to `core/dkron_compat.py`, which the API uses, too. The rules in
 this module can't be shared with the API. They depend on Dkron's version (schedules, tags) or on its other jobs (a
 missing parent). Or they rewrite values that the API must read differently (`shell: yes`, the tag `a:b:2`, a null tag)
 or must reject (a name with invalid characters)."""
@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, cast
 
+from dkronpy.core.dkron_compat import amend_dkron_job, amend_schedule
 from dkronpy.core.model.backup_fields import BackupCounters
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import replace_invalid_chars, to_job_name
@@ -21,7 +22,6 @@ from dkronpy.core.options.dkron_compat import amend_command
 from dkronpy.core.options.option_texts import options_as_text
 from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.options.processors import check_processors
-from dkronpy.core.planner.dkron_compat import amend_dkron_job, amend_schedule
 from dkronpy.core.values.document import writable_fields
 from dkronpy.core.values.fields import MAX_NAME_CHARS
 from dkronpy.core.values.scalars import as_bool

@@ -11,7 +11,7 @@ from dkronpy.core.model.job_state import EarlyFires, JobState
 from dkronpy.core.model.records import Cursor, Pause, RunRecord, Sweep
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import ExecutionSummary
-from dkronpy.core.planner.timing.exclusions import pack_fires
+from dkronpy.core.planner.timing.early_fires import pack_fires
 from dkronpy.features.alerts.watchdog.overdue_fires import MAX_DECISION_DELAY_NS, OverdueFireDetector
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror

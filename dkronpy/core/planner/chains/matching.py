@@ -15,8 +15,8 @@ from msgspec.structs import replace
 from dkronpy.core.model.dependency import Dependency, ParentMatch
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.runs.execution import ChainContext, ParentRun
-from dkronpy.core.planner.ancestry.kinship import Kinship, is_same_cycle
-from dkronpy.core.planner.ancestry.parent_runs import MAX_PARENT_RUNS_BYTES, fit_into_record
+from dkronpy.core.planner.chains.kinship import Kinship, is_same_cycle
+from dkronpy.core.planner.chains.parent_runs import MAX_PARENT_RUNS_BYTES, fit_into_record
 from dkronpy.core.values.differences import json_size
 from dkronpy.core.values.units import TimeNs
 

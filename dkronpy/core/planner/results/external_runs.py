@@ -12,14 +12,14 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.external_runs import HostReport
-from dkronpy.core.planner.dependents import remove_from_store
 from dkronpy.core.planner.missing_nodes import Blocker
+from dkronpy.core.planner.results.dependents import remove_from_store
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.host_reports import EXTERNAL_RUN_RETENTION_NS
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
-from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
+from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS, next_fire
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires

@@ -1,4 +1,8 @@
-"""Handles the end of a run: triggers the jobs that depend on it, and removes it from the store."""
+"""Triggers the jobs that depend on a run that has ended, and then removes the run from the store.
+
+The commit that ends a run also lists the dependent jobs to trigger, so a change of leader can't lose any. They start
+in that step if it has room, or else in the next ones. A job that needs several parents collects their runs in
+`JobState.met`."""
 
 from collections.abc import Collection, Iterator, Sequence
 
@@ -7,10 +11,10 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ParentRun, Trigger
-from dkronpy.core.planner.ancestry.kinship import Kinship
-from dkronpy.core.planner.ancestry.matching import Cycle, Join, inherit_chain
-from dkronpy.core.planner.ancestry.parent_runs import as_parent_run, fit_into_record, with_side_runs
-from dkronpy.core.planner.chains import find_side_parents
+from dkronpy.core.planner.chains.graph import find_side_parents
+from dkronpy.core.planner.chains.kinship import Kinship
+from dkronpy.core.planner.chains.matching import Cycle, Join, inherit_chain
+from dkronpy.core.planner.chains.parent_runs import as_parent_run, fit_into_record, with_side_runs
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
@@ -26,13 +30,6 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
     was_awaited = run.may_have_run or scheduler.state(run.job).has_earlier_work(run.first.fire)
     if was_awaited and scheduler.may_delete_itself(run.job):
         step.finished_ephemeral_jobs.append(run.job)
-
-
-# ---- Starts dependent jobs after their parents' runs.
-#
-# The commit that ends a run also lists the dependent jobs to trigger, so a change of leader can't lose any. They start
-# in that step if it has room, or else in the next ones. A job that needs several parents collects their runs in
-# `JobState.met`.
 
 
 def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -> None:

@@ -1,34 +1,27 @@
-"""Handles two kinds of stored requests to the leader: triggers, which run a job, and imports of past runs."""
+"""Carries out triggers when they are due, or cancels them.
 
-from collections.abc import Iterable, Iterator, Sequence
+A trigger for now is due as soon as the leader sees it. One for a later time waits, and then has to meet the same
+conditions as a scheduled run: pause, calendars, whether the job is enabled, and how late it may be.
+
+Waiting for its turn doesn't make a run too late: somebody has asked for it, and no later run makes up for it."""
+
 from itertools import islice
-from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import CatchupPolicy, Job
-from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.records import ImportedRuns, TriggerRecord
+from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, Trigger
 from dkronpy.core.planner.admission.fair_queue import Ticket
-from dkronpy.core.planner.counters import DigestPosition, count_execution
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes, next_queued_run
-from dkronpy.core.planner.placement.chain_variables import describe_missing_data
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import apply_decision
+from dkronpy.core.planner.starting.chain_variables import describe_missing_data
+from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.state.trigger_table import TriggerLine
 from dkronpy.core.planner.step import MAX_TICKETS_PER_STEP, Decision, Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs
-
-# ---- Carries out triggers when they are due, or cancels them.
-#
-# A trigger for now is due as soon as the leader sees it. One for a later time waits, and then has to meet the same
-# conditions as a scheduled run: pause, calendars, whether the job is enabled, and how late it may be.
-#
-# Waiting for its turn doesn't make a run too late: somebody has asked for it, and no later run makes up for it.
 
 
 def enqueue_due_triggers(scheduler: SchedulerState, now: TimeNs) -> None:
@@ -142,64 +135,3 @@ def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now
     if late > job.catchup.longest_window:
         return Reason.OUTSIDE_WINDOW
     return Reason.NOT_WANTED if job.catchup.policy is CatchupPolicy.NONE else None
-
-
-# ---- Counts runs that were imported from another system in the statistics of their jobs, each of them once.
-#
-# An import sends a job's runs in the order in which they ended, and the job's state remembers the last one. So an
-# import can be repeated, or continued when the other system has run the job again.
-
-MAX_RUNS_PER_IMPORT: Final = 500
-"""A job's statistics can hold the durations of several such requests."""
-_STATISTICS_FIELDS: Final = ("state", "fire", "started", "finished", "exit_code", "output_size", "reported")
-_MAX_IMPORT_BYTES: Final = 200_000
-"""Every store accepts records of 350 kB."""
-
-
-def split_import_requests(executions: Iterable[Execution]) -> Iterator[ImportedRuns]:
-    """Yield the requests that count these executions of one job, in the order in which to store them. An execution
-    whose output came in parts appears several times, and counts once."""
-    batch: list[Execution] = []
-    size = 0
-    for execution in sorted({execution.key: execution for execution in executions}.values(), key=_import_position):
-        run = Execution(*execution.key, **{field: getattr(execution, field) for field in _STATISTICS_FIELDS})
-        length = len(msgspec.json.encode(run))
-        if batch and (len(batch) == MAX_RUNS_PER_IMPORT or size + length > _MAX_IMPORT_BYTES):
-            yield ImportedRuns(tuple(batch))
-            batch = []
-            size = 0
-        batch.append(run)
-        size += length
-    if batch:
-        yield ImportedRuns(tuple(batch))
-
-
-def count_imported(scheduler: SchedulerState, step: Step) -> None:
-    """Add the waiting imported runs to their jobs' statistics, while the step has room."""
-    for name in list(scheduler.jobs_ready_for_import()):
-        if not step.has_room(2):
-            return
-        runs = scheduler.imported_runs.pop(name).executions
-        step.handled_requests.add(("imported", name))
-        if name in scheduler.jobs:
-            state = _count_new_runs(scheduler.state(name), runs, scheduler.digest_position(name))
-            step.set_state(scheduler.states, name, state)
-
-
-def _count_new_runs(state: JobState, runs: Sequence[Execution], digested: DigestPosition) -> JobState:
-    """Return the job's state with the runs counted that come after the last imported one."""
-    new = [run for run in runs if _import_position(run) > state.imported]
-    for run in new:
-        state = count_execution(state, run, digested)
-    if not new:
-        return state
-    newest = max(new, key=lambda run: run.group)
-    if newest.group > state.status_group:
-        status = JobStatus.SUCCESS if newest.success else JobStatus.FAILED
-        state = replace(state, status=status, status_group=newest.group, status_time=0)
-    return replace(state, imported=_import_position(new[-1]))
-
-
-def _import_position(run: Execution) -> tuple[TimeNs, str]:
-    """Return the sort key of an imported run: its end time and its id."""
-    return run.finished or run.started or run.group, run.reported or run.id

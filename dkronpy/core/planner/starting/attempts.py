@@ -10,16 +10,17 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
-from dkronpy.core.planner import results
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
-from dkronpy.core.planner.dependents import remove_from_store
 from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired, unsent_deadline
-from dkronpy.core.planner.queued import is_stopped_by_disabling
 from dkronpy.core.planner.reassign import reassign, reassign_retry
+from dkronpy.core.planner.results import endings
+from dkronpy.core.planner.results.dependents import remove_from_store
+from dkronpy.core.planner.results.executions import mark_lost
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import dispatch_execution
+from dkronpy.core.planner.starting.decisions import dispatch_execution
+from dkronpy.core.planner.starting.queued import is_stopped_by_disabling
 from dkronpy.core.planner.step import Step
-from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
+from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires, pack_fires
 from dkronpy.core.values.units import MINUTE, TimeNs
 
 ABSENCE_CHECK_INTERVAL_NS: Final = MINUTE
@@ -49,11 +50,11 @@ def _send_retry(scheduler: SchedulerState, step: Step, retry: Execution, now: Ti
     job = scheduler.job_of(retry)
     if job is None:
         result = replace(retry, state=ExecutionState.KILLED, finished=now, error="the job was deleted")
-        results.end_execution(scheduler, step, result, now)
+        endings.end_execution(scheduler, step, result, now)
     elif not _end_if_undispatchable(scheduler, step, job, retry, now):
         spool = scheduler.nodes.spools.get(retry.node, "")
         sent = replace(retry, state=ExecutionState.DISPATCHED, epoch=scheduler.epoch, spool=spool)
-        results.replace_execution(scheduler, step, sent)
+        endings.replace_execution(scheduler, step, sent)
         if not reassign_retry(scheduler, step, job, sent):
             dispatch_execution(scheduler, step, job, sent)
 
@@ -88,14 +89,14 @@ def _resend(scheduler: SchedulerState, step: Step, execution: Execution, now: Ti
         return
     if _end_if_undispatchable(scheduler, step, job, execution, now):
         return
-    if results.withdraw_if_refused(scheduler, step, job, execution, now):
+    if endings.withdraw_if_refused(scheduler, step, job, execution, now):
         return
     fault = scheduler.nodes.start_failures.without_runner.get(execution.node)
     if fault and reassign(scheduler, step, execution, fault):
         return
     if not execution.spool:
         execution = replace(execution, spool=spool)
-        results.replace_execution(scheduler, step, execution)
+        endings.replace_execution(scheduler, step, execution)
     dispatch_execution(scheduler, step, job, execution)
 
 
@@ -120,11 +121,11 @@ def _handle_absence(scheduler: SchedulerState, step: Step, job: Job | None, unse
             heapq.heappush(scheduler.runs.retries, (min(until, now + ABSENCE_CHECK_INTERVAL_NS), unsent.key))
             return True
     elif len(scheduler.runs[unsent.job, unsent.group].executions) > 1:  # It was drained, removed or given other tags.
-        results.withdraw(scheduler, step, job, unsent)
+        endings.withdraw(scheduler, step, job, unsent)
         return True
     elif node in scheduler.nodes.spools:
         return False
-    results.end_execution(scheduler, step, results.mark_lost(unsent, now, ""), now)
+    endings.end_execution(scheduler, step, mark_lost(unsent, now, ""), now)
     return True
 
 
@@ -161,7 +162,7 @@ def _withdraw_for_deleted_job(scheduler: SchedulerState, step: Step, execution: 
         scheduler.runs.end_run(run)
         remove_from_store(scheduler, step, run)
     else:
-        results.end_execution(
+        endings.end_execution(
             scheduler, step, Blocker(Reason.DELETED).apply_to(execution, ExecutionState.SKIPPED, finished=now), now
         )
 
@@ -179,7 +180,7 @@ def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, exec
         result = Blocker(Reason.OUTSIDE_WINDOW).apply_to(execution, ExecutionState.MISSED, finished=now)
     else:
         return False
-    results.end_execution(scheduler, step, result, now)
+    endings.end_execution(scheduler, step, result, now)
     return True
 
 

@@ -19,11 +19,11 @@ from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.admission.control import Verdict
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck
-from dkronpy.core.planner.external_runs import mark_unreported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
-from dkronpy.core.planner.results import count_missed, replace_execution
+from dkronpy.core.planner.results.endings import count_missed, replace_execution
+from dkronpy.core.planner.results.external_runs import mark_unreported
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import ALREADY_SUCCEEDED, find_blocker, has_already_succeeded, launch_run
+from dkronpy.core.planner.starting.decisions import ALREADY_SUCCEEDED, find_blocker, has_already_succeeded, launch_run
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs

@@ -7,9 +7,9 @@ from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
-from dkronpy.core.planner.placement.chain_variables import describe_missing_data
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import add_run, find_blocker, launch_run
+from dkronpy.core.planner.starting.chain_variables import describe_missing_data
+from dkronpy.core.planner.starting.decisions import add_run, find_blocker, launch_run
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import HOUR, MINUTE, TimeNs
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.runs.execution import ParentRun
-from dkronpy.core.planner.chains import JobLookup, find_reachable
+from dkronpy.core.planner.chains.graph import JobLookup, find_reachable
 
 
 class Kinship:

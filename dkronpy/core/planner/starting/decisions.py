@@ -22,14 +22,14 @@ from dkronpy.core.model.runs.execution import (
 )
 from dkronpy.core.model.runs.trial import is_trial_of
 from dkronpy.core.planner import missing_nodes
-from dkronpy.core.planner.external_runs import decide_external_fire, is_reported
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
-from dkronpy.core.planner.placement.chain_variables import build_chain_env, build_parents_file, without_private_data
-from dkronpy.core.planner.placement.local_dates import build_date_env
-from dkronpy.core.planner.placement.targeting import build_automatic_env
-from dkronpy.core.planner.results import count_missed
+from dkronpy.core.planner.results.endings import count_missed
+from dkronpy.core.planner.results.external_runs import decide_external_fire, is_reported
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting.chain_variables import build_chain_env, build_parents_file, without_private_data
+from dkronpy.core.planner.starting.local_dates import build_date_env
+from dkronpy.core.planner.starting.run_variables import build_automatic_env
 from dkronpy.core.planner.step import Decision, PendingDispatch, Step
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
 from dkronpy.core.planner.timing.follow_ups import find_work

@@ -13,19 +13,16 @@ from dkronpy.core.model.job_state import AdoptionProgress, JobState
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.admission.control import Verdict
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
-from dkronpy.core.planner.counters import restore_counters
+from dkronpy.core.planner.results.counters import restore_counters
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import apply_decision
+from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.state.definitions import JobBacklog, find_renewal
 from dkronpy.core.planner.step import Step
-from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS, BacklogSpan, decide_span, was_slow_to_count
-from dkronpy.core.planner.timing.exclusions import early_fires
+from dkronpy.core.planner.timing.backlog import BacklogSpan, decide_span, was_slow_to_count
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.planner.timing.follow_ups import keep_earlier_work
-from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.core.values.units import TimeNs
 
-TRIAL_RETENTION_NS = 600 * SECOND
-"""How long the result of a trial run can be read."""
 _MAX_DECISIONS_PER_PORTION = 20
 
 
@@ -173,37 +170,3 @@ def _parent_conditions(job: Job | None) -> object:
     """Return what the job requires of its parents. When that changes, the parents' earlier runs no longer count."""
     dependency = None if job is None else job.dependency
     return None if dependency is None else (dependency.parents, dependency.require)
-
-
-def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Delete the histories of deleted jobs that have no runs left, then their states."""
-    scheduler.purges.advance(now)
-    for name, until in list(scheduler.purges.due.items()):
-        state = scheduler.state(name)
-        last_fire = max((fires[-1] for fires in (state.settled, early_fires(state)) if fires), default=None)
-        if last_fire is not None and last_fire + MAX_EDIT_DELAY_NS > now:
-            # A new job of this name may still arrive, and must not repeat these fires.
-            scheduler.purges.postpone(name, until, resume_at=last_fire + MAX_EDIT_DELAY_NS)
-            continue
-        if name not in scheduler.jobs and state.told is not None and state.told.after.heard:
-            continue  # The alerts need the state to close the job's open incidents.
-        if state.trial and now < until + TRIAL_RETENTION_NS:
-            continue
-        if last_fire is not None and state.has_adopted_deletion and not scheduler.awaits_edit(name, now):
-            until = max(until, last_fire)  # These fires ran early, or before the leader saw the deletion.
-        if all(min(run.group, run.decided_at) > until for run in scheduler.runs.of_job(name)):
-            step.purge.append((name, until))
-            del scheduler.purges.due[name]
-        else:
-            scheduler.purges.postpone(name, until)
-    while scheduler.inbox.purged and step.has_room(1):
-        name, until = scheduler.inbox.purged.popleft()
-        state = scheduler.states.get(name)
-        if state is None or state.purge > until or scheduler.purges.until(name) is not None:
-            continue  # The job has been deleted again, and that purge will be reported too.
-        scheduler.digest_positions.pop(name, None)
-        if name in scheduler.jobs or name in scheduler.backlogs or name in scheduler.upcoming_edits:
-            step.set_state(scheduler.states, name, replace(state, purge=0, kept=False))
-        else:
-            del scheduler.states[name]
-            step.states[name] = None

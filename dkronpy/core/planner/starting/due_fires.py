@@ -18,9 +18,9 @@ from dkronpy.core.model.job_state import EarlyFires
 from dkronpy.core.model.runs.execution import Obstacle, Reason
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting import apply_decision
+from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.step import MAX_TICKETS_PER_STEP, Decision, Step
-from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires, unpack_fires
+from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires, pack_fires, unpack_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, next_fire
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires

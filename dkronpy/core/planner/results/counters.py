@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import ExecutionSummary, RunStatistics
+from dkronpy.core.planner.state.state_table import DigestPosition
 from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- How long a job's successful runs usually take.
@@ -34,9 +35,6 @@ def _recent_durations(state: JobState) -> tuple[DurationNs, ...]:
 
 
 # ---- A job's counters and statistics.
-
-type DigestPosition = tuple[int, int]
-"""How far the history's digests include a job's run durations, as (`RunStatistics.origin`, observation number)."""
 
 
 def count_execution(state: JobState, execution: Execution, digested: DigestPosition) -> JobState:

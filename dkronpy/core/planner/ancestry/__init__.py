@@ -1,1 +1,0 @@
-"""What runs hand on to their dependents, and which runs of several parents belong together."""

@@ -1,1 +1,0 @@
-"""Decides the fires and retries that are due, also when there are more than the cluster can run."""

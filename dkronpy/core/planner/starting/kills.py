@@ -1,0 +1,54 @@
+"""Carries out requests to end executions, to drop queued runs and to cancel triggers."""
+
+from msgspec.structs import replace
+
+from dkronpy.core.model.nodes.messages import ExecutionKey, KillExecution
+from dkronpy.core.model.runs.execution import ExecutionState, Reason
+from dkronpy.core.planner.missing_nodes import Blocker
+from dkronpy.core.planner.results import endings
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting.attempts import killed_before_start
+from dkronpy.core.planner.starting.queued import skip_queued_run
+from dkronpy.core.planner.starting.triggers import cancel_trigger
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import TimeNs
+
+
+def forward_kills(scheduler: SchedulerState) -> None:
+    """Extend each kill to the executions that took its target's place before the leader saw the request. The request
+    stays in the store until they have ended, so that the next leader does the same."""
+    unhandled = set(scheduler.kills.unhandled)
+    for key, by in list(scheduler.kills.items()):
+        execution = scheduler.runs.execution(key)
+        if execution is not None and not execution.state.is_final:
+            continue
+        successors = scheduler.runs.unfinished_successors(key)
+        for successor in successors:
+            scheduler.kills.request(successor, by)
+        if not successors and key not in unhandled:
+            scheduler.kills.unhandled.append(key)
+
+
+def apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+    """End executions, drop queued runs and cancel triggers, as requested."""
+    postponed: list[ExecutionKey] = []
+    while scheduler.kills.unhandled and step.has_room(4):
+        key = scheduler.kills.unhandled.popleft()
+        execution = scheduler.runs.execution(key)
+        if execution is None and not cancel_trigger(scheduler, step, key, now):
+            postponed.append(key)
+        elif execution is None or execution.state.is_final:
+            if execution is not None and execution.state is ExecutionState.LOST:  # Its node may just have returned.
+                step.kills.append(KillExecution(key))
+            if not scheduler.runs.unfinished_successors(key):
+                scheduler.kills.pop(key, None)
+                step.handled_requests.add(("kills", key))
+        elif execution.is_waiting:
+            cancelled = replace(execution, ended_by=scheduler.kills.pop(key))
+            skip_queued_run(scheduler, step, cancelled, Blocker(Reason.CANCELLED), now)
+            step.handled_requests.add(("kills", key))
+        elif execution.state is ExecutionState.QUEUED or execution.is_unsent:
+            endings.end_execution(scheduler, step, killed_before_start(execution, now), now)
+        else:
+            step.kills.append(KillExecution(key, key in scheduler.kills.forced))
+    scheduler.kills.unhandled.extend(postponed)
