@@ -43,7 +43,9 @@ class AdmissionControl:
         return Verdict.ADMITTED if self.has_share(job, rank.importance) else Verdict.OVER_SHARE
 
     def has_share(self, job: Job, importance: int) -> bool:
-        if not self._destinations.has_room(destination_of(job), MAX_RUNS_IN_FLIGHT + importance * RESERVED_RUNS):
+        limit = MAX_RUNS_IN_FLIGHT + importance * RESERVED_RUNS
+        # Below half of the limit, every destination has room.
+        if 2 * self._destinations.total >= limit and not self._destinations.has_room(destination_of(job), limit):
             return False
         # A job only waits for its own dependents, or the steps of a chain would wait for each other.
         dependents = self._waiting_dependents

@@ -11,6 +11,7 @@ from typing import Final
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.step import Inbox
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import MILLISECOND, SECOND, DurationNs, TimeNs
 
 NODE_QUEUE_NS: Final = 500 * MILLISECOND
@@ -29,7 +30,6 @@ POLL_INTERVAL_NS: Final = 30 * MILLISECOND
 """How often the leader looks for room while it holds work back."""
 HEARTBEAT_INTERVAL_NS: Final = 20 * SECOND
 """A leader that holds fires back commits at least this often, or the servers would report that it has stalled."""
-BEHIND_AFTER_NS: Final = SECOND
 OVERLOADED_AFTER_NS: Final = 5 * SECOND
 """This is also about how far back the search for the bottleneck looks."""
 
@@ -165,7 +165,7 @@ class Load:
     @property
     def is_behind(self) -> bool:
         """Whether work is late because there is too much."""
-        return 0 < self.since <= self._now - BEHIND_AFTER_NS
+        return 0 < self.since <= self._now - ON_TIME_TOLERANCE_NS
 
     @property
     def is_overloaded(self) -> bool:

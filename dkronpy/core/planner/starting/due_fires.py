@@ -75,7 +75,7 @@ class DueFires:
 
     def _ticket(self, job: Job, fire: TimeNs) -> Ticket:
         source = "@at" if job.schedule.startswith("@at") else job.schedule  # One-time jobs differ only in their times.
-        return Ticket(job.name, Work.FIRE, source, fire, self.scheduler.timeline.claims[job.name])
+        return Ticket(job.name, Work.FIRE, source, fire, self.scheduler.timeline.claims.get(job.name, 0))
 
     def decide(self, ticket: Ticket, *, may_run: bool) -> bool:
         """Decide the ticket's fire. Unless it `may_run`, that is only possible if it needs no run any more."""

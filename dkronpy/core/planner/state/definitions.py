@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.outage import Urgency
 from dkronpy.core.model.records import Cursor, Sweep
 from dkronpy.core.planner.admission.fair_queue import Rank
 from dkronpy.core.planner.chains.graph import is_urgent
@@ -96,6 +97,8 @@ class JobDefinitions:
 
     def is_urgent(self, job: Job) -> bool:
         """Return whether the job is urgent, or is needed by an urgent job that its parents can still start."""
+        if job.name not in self.dependents:  # This saves time for most jobs.
+            return job.notify.level is Urgency.URGENT
         return is_urgent(job, self._unfinished_job, self.dependents)
 
     def rank(self, job: Job) -> Rank:

@@ -83,7 +83,7 @@ class FireTimeline:
         self._enqueued = _FireHeap(self._entries)
         """The fires that wait in the fair queue."""
         self._bulk_seen_at: TimeNs = 0
-        self.claims = Counter[str]()
+        self.claims: dict[str, int] = {}
         """The `Ticket.claim` of each job's fires."""
 
     def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
