@@ -23,7 +23,7 @@ from dkronpy.core.planner.admission.load import Bottleneck, Load
 from dkronpy.core.planner.admission.shares import destination_of
 from dkronpy.core.planner.hooks import PlanObserver, SchedulingHold
 from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
-from dkronpy.core.planner.placement.nodes import NodeTable
+from dkronpy.core.planner.placement.nodes import PlannerNodes
 from dkronpy.core.planner.placement.roster import NodeRoster
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.state.definitions import JobDefinitions
@@ -80,7 +80,7 @@ class SchedulerState(JobDefinitions):
         self.pause = snapshot.pause
         self.env = snapshot.env
         self.exclusions = Exclusions(snapshot.calendars)
-        self.nodes = NodeTable(NodeLimitsRegistry(snapshot.node_limits, now), NodeRoster(snapshot.roster))
+        self.nodes = PlannerNodes(NodeLimitsRegistry(snapshot.node_limits, now), NodeRoster(snapshot.roster))
         self.queue = RunQueue(snapshot.group_limits)
         self.runs = RunTable(self.queue)
         self.fair_queue = FairQueue()

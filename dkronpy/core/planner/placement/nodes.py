@@ -11,7 +11,7 @@ from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 
 
-class NodeTable:
+class PlannerNodes:
     """The leader sets `members`, `suspected`, `drained` and `spools` before each plan."""
 
     def __init__(self, limits: NodeLimitsRegistry, roster: NodeRoster) -> None:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from dkronpy.api.runs.explain_words import user_name
-from dkronpy.cluster.metrics import LeaderView
+from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.faults import ClusterCheck, Fault, RaisedBy
 from dkronpy.core.model.nodes.member import Member, MemberStatus

@@ -129,7 +129,7 @@ def test_the_oldest_results_of_ephemeral_jobs_go_first_after_the_configured_time
     states = {name: JobState(adopted=NOW - age, purge=NOW - age, kept=True) for age, name in enumerate("abcd")}
     snapshot = SchedulerSnapshot({}, states, (), {}, {}, {}, Cursor(NOW), None)
     found = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
-    found.ephemeral_retention = 2
+    found.purges.ephemeral_retention = 2
     assert purged(found, NOW) == [("d", NOW - 3), ("c", NOW - 2)]
     assert purged(found, NOW + 1) == [("b", NOW - 1)]
 

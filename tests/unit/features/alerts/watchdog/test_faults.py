@@ -28,7 +28,7 @@ def of_cluster(
     mirror.compiler = SimpleNamespace(exclusions=SimpleNamespace(records={}))
     lead = SimpleNamespace(history_unavailable_seconds=lambda: history_away, bottleneck=bottleneck, lag_seconds=75)
     lead.count_waiting_deletions = lambda: deletions
-    lead.scheduler = SimpleNamespace(load=SimpleNamespace(has_too_many_runs=False))
+    lead.scheduler = SimpleNamespace(admission=SimpleNamespace(has_too_many_runs=False))
     metrics = SimpleNamespace(leader_view=lead)
     host = fake_host(
         mirror=mirror,

@@ -66,7 +66,7 @@ class World:
         return {name: Versioned(alarm, 1) for name, alarm in self.alarms.items()} if kind is ALARMS else {}
 
     def watchdog(self, folder: Path) -> Watchdog:
-        lead = SimpleNamespace(scheduler=SimpleNamespace(start_failures=self.starts))
+        lead = SimpleNamespace(scheduler=SimpleNamespace(nodes=SimpleNamespace(start_failures=self.starts)))
         host = fake_host(
             settings=lambda: SimpleNamespace(node_name="s2", data_dir=folder, backend="etcd"),
             mirror=cast(Any, SimpleNamespace(table=self._table, drains={})),
