@@ -5161,6 +5161,44 @@ paths:
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/stats/jobs:
+    get:
+      operationId: jobStats
+      x-needs: view
+      tags: [executions]
+      summary: The success rate and the durations of each job that has ended executions in the history, by name.
+      parameters:
+      - name: job
+        description: Only this job.
+        in: query
+        schema: {type: string}
+      - name: since
+        description: Only runs due at this time or later.
+        in: query
+        schema: {type: string, format: date-time}
+      - name: until
+        description: Only runs due at this time or earlier.
+        in: query
+        schema: {type: string, format: date-time}
+      - name: limit
+        description: Only this many executions, the newest. 0 means all.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/JobStats'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
   /v1/store:
     get:
       operationId: store
@@ -8908,6 +8946,25 @@ components:
           description: The keys in the heatmap's `tags` under which the job is counted.
         fires: {type: integer}
         first: {type: string, format: date-time}
+    JobStats:
+      type: object
+      description: A job's executions that have ended. Durations are in seconds, and null if none of them has started.
+      required: [job_name, runs, success, failed, success_rate, p50, p90, p99, max, last, durations]
+      properties:
+        job_name: {type: string}
+        runs: {type: integer}
+        success: {type: integer}
+        failed: {type: integer}
+        success_rate: {type: number}
+        p50: {type: number, nullable: true, description: The median duration. Percentiles use the nearest rank.}
+        p90: {type: number, nullable: true}
+        p99: {type: number, nullable: true}
+        max: {type: number, nullable: true}
+        last: {type: string, format: date-time, nullable: true, description: When the last of them ended.}
+        durations:
+          type: array
+          items: {type: number}
+          description: The durations of the last 24, oldest first.
     JoinCommand:
       type: object
       description: How to start another node.

@@ -48,6 +48,7 @@ from dkronpy.api.runs.explain import ExplainRoutes
 from dkronpy.api.runs.external_runs import ExternalRunRoutes, PingRoutes
 from dkronpy.api.runs.history import HistoryRoutes
 from dkronpy.api.runs.imports import ImportRoutes
+from dkronpy.api.runs.job_stats import JobStatsRoutes
 from dkronpy.api.runs.output import OutputRoutes
 from dkronpy.api.runs.reruns import RerunRoutes
 from dkronpy.api.runs.routes import RunRoutes, TriggerRoutes
@@ -110,6 +111,7 @@ def create_application(
         JoiningRoutes(context),
         ServerRoutes(context),
         HistoryRoutes(context),
+        JobStatsRoutes(context),
         NodeRoutes(context),
         ExecutorRoutes(context),
         OpenApiRoutes(),

@@ -714,6 +714,10 @@ class AsyncClient:
         """Return the number of successes and failures on each of the last days (UTC), oldest first."""
         return (await self._request("GET", "/v1/stats", query={"days": str(days)}))["stats"]
 
+    async def job_stats(self, job: str = "", query: Mapping[str, str] | None = None) -> list[dict[str, Any]]:
+        """Return the success rate and the durations of one job, or of each. `query` takes `since`, `until`, `limit`."""
+        return await self._request("GET", "/v1/stats/jobs", query={**(query or {}), **({"job": job} if job else {})})
+
     async def overview(self) -> dict[str, Any]:
         """Return the cluster's health, running executions, the last day's problems, and upcoming fires."""
         return await self._request("GET", "/v1/overview")

@@ -1,10 +1,16 @@
-"""Tells when a disk is too full for SQLite's write-ahead log to grow."""
+"""Tells when a disk is too full for SQLite's write-ahead log, or for the history, to grow."""
 
 import os
 from pathlib import Path
 from typing import Final
 
 _LOW_SPACE_BYTES: Final = 16 << 20
+MAX_RESERVED_BYTES: Final = 256 << 20
+
+
+def reserved_bytes(disk_size: int) -> int:
+    """Return how much of a disk the history leaves to the store and to running jobs."""
+    return min(disk_size // 4, MAX_RESERVED_BYTES)
 
 
 def is_low_on_space(path: Path) -> bool:

@@ -10,6 +10,7 @@ from dkronpy.cluster.election.clocks import PeerClocks
 from dkronpy.cluster.replication.server import Replication
 from dkronpy.core.model.faults import HealthCheck, NodeCheck
 from dkronpy.features.feature import FeatureHost
+from dkronpy.storage.history.total_limit import TotalLimit
 from dkronpy.storage.store.monitored import MonitoredStore
 from dkronpy.util.periodic import run_periodically
 
@@ -29,6 +30,7 @@ class ServerRisks:
     audit_archive: AuditArchive | None
     zone: ClusterZoneKeeper
     clocks: PeerClocks
+    history_limit: TotalLimit
 
     def checks(self) -> list[HealthCheck]:
         """Return the health checks of the server and its features. Each has the titles of its alarm: for one server,
@@ -66,6 +68,18 @@ class ServerRisks:
                 max_separate_alarms=1,
             ),
             NodeCheck(
+                name="history-size",
+                description="Within the last day, the history has dropped output to stay within its total limit or its "
+                "disk. Or it has more than the default limit.",
+                page="docs/reference/history.md",
+                probe=self.history_limit.faults,
+                single_node_title="The history on {node} has too much output",
+                multi_node_title="The history has too much output",
+                advice="Shorten the retention of the largest jobs, or give it more space and set retention-total",
+                resolved_text="The history on {of} has room for its output again",
+                max_separate_alarms=1,
+            ),
+            NodeCheck(
                 name="missing",
                 description="The server lacks a processor's package, a secret's key, or what a channel needs.",
                 probe=self._find_missing_here,
@@ -92,6 +106,7 @@ class ServerRisks:
             *([] if self.store.failure is None else [f"calls to the store fail: {self.store.failure}"]),
             *(self.store.member_failures.values() if self.replication is None else self.replication.warnings()),
             *self._audit_archive_faults(),
+            *self.history_limit.faults(),
             *self._missing_key_warnings(),
             *self._find_missing(),
             *self.zone.warnings(),

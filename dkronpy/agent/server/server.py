@@ -110,7 +110,13 @@ class Server:
         holders = (feature.holder for feature in self.features if feature.holder is not None)
         self._suspension: FireSuspension = next(holders, FireSuspension())
         self._risks = risks = ServerRisks(
-            host, storage.store, self.replication, storage.audit_archive, self._zone, self._clock.offsets
+            host,
+            storage.store,
+            self.replication,
+            storage.audit_archive,
+            self._zone,
+            self._clock.offsets,
+            storage.history_limit,
         )
         diagnostics.add_server(self.faults, risks.warnings, risks.checks())
 

@@ -32,6 +32,7 @@ from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.history.contract import History, HistoryError
+from dkronpy.storage.history.total_limit import TotalLimit
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.storage.store.monitored import MonitoredStore
 from dkronpy.util.tasks import start_critical_task
@@ -77,6 +78,7 @@ class ServerStorage:
         self.history: History = self._replicated_history or make_history(
             initial, self.store, landmark=keys.epoch(), output_limit=limit
         )
+        self.history_limit = TotalLimit(self.history, initial.retention_total)
         self.replication: Replication | None = None
         """Manages the embedded store. It is None with an external store."""
         if embedded is not None:
@@ -175,6 +177,7 @@ class ServerStorage:
                 lambda: self._is_leader() and not self.mirror.open_renames,
             )
             start_critical_task(group, pruning, "pruning")
+            start_critical_task(group, self.history_limit.run(self._is_leader), "history limit")
             start_critical_task(group, audit_keeper.run(self._is_leader), "audit log")
             start_critical_task(group, index_outputs(self.history, self._is_leader), "output index")
             start_critical_task(group, self.catalog.run(self._is_leader), "catalog")

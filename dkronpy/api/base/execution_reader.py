@@ -5,7 +5,7 @@ once this server's copy of the history has caught up."""
 
 import asyncio
 import sys
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -129,6 +129,28 @@ class ExecutionReader:
             if cursor is None:
                 return executions, True
         return executions, False
+
+    async def scan(self, query: ExecutionQuery, most: int = 0) -> AsyncIterator[Sequence[Execution]]:
+        """Yield the newest `most` matching executions, or all for 0, in pages. Each job's come newest first."""
+        if most:
+            page, cursor = await self.page(query, limit=min(most, _PAGE_EXECUTIONS))
+            yield page
+            while (most := most - len(page)) and cursor is not None:
+                page, cursor = await self.page(query, limit=min(most, _PAGE_EXECUTIONS), cursor=cursor)
+                yield page
+            return
+        query, criteria = self._skip_deleted(query, NO_CRITERIA)
+        in_flight = list(self._find_in_flight(query))
+        await self._barrier.wait(_jobs_of(query))
+        keys = {execution.key for execution in in_flight}
+
+        def select(page: Sequence[Execution]) -> list[Execution]:
+            listed = [execution for execution in page if _is_listed(execution, query)]
+            return [*filter(criteria.matches, listed)] if criteria else listed
+
+        yield select(sorted(in_flight, key=newest_first))
+        async for stored in self._history.scan(query):
+            yield select([execution for execution in stored if execution.key not in keys] if keys else stored)
 
     async def of_run(self, job: str, group: int) -> list[Execution]:
         executions, _ = await self.newest(ExecutionQuery(job=job, group=group))

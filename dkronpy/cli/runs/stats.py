@@ -1,4 +1,4 @@
-"""`dkron execution stats`: compute success rates and durations from the executions."""
+"""`dkron execution stats`: show the success rates and durations of jobs. Reports compute them from executions."""
 
 from argparse import Namespace
 from collections import defaultdict
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from dkronpy.client import Execution
 
 _BAR_CHARACTERS: Final = "▁▂▃▄▅▆▇█"
-_MAX_SPARKLINE_RUNS: Final = 24
 
 
 class JobStats(NamedTuple):
@@ -28,26 +27,16 @@ class JobStats(NamedTuple):
     failed: int
     durations: list[float]
     outcomes: list[bool]
-    last_finished_at: str | None
 
     @property
     def success_rate(self) -> float:
         return self.success / (self.success + self.failed)
 
     def to_row(self) -> dict[str, Any]:
-        """Return an object for JSON and YAML. Durations are in seconds; unknown ones are null."""
+        """Return the numbers that reports show. Durations are in seconds, or None if they are unknown."""
         seconds_taken = sorted(self.durations)
-        return {
-            "job_name": self.name,
-            "runs": self.success + self.failed,
-            "success": self.success,
-            "failed": self.failed,
-            "success_rate": round(self.success_rate, 4),
-            **{f"p{part}": quantile(seconds_taken, part / 100) for part in (50, 90, 99)},
-            "max": seconds_taken[-1] if seconds_taken else None,
-            "last": self.last_finished_at,
-            "durations": self.durations[-_MAX_SPARKLINE_RUNS:],
-        }
+        parts = {"p50": 0.5, "p90": 0.9, "max": 1}
+        return {"runs": self.success + self.failed} | {key: quantile(seconds_taken, parts[key]) for key in parts}
 
 
 def add_command_to(group: CommandParser) -> None:
@@ -83,14 +72,9 @@ _LISTING: Final = Listing(
 
 
 def show_stats(context: CommandContext, arguments: Namespace) -> None:
-    query = {"status": ",".join(ENDED_STATES), "output_size_limit": "0"}
-    query |= {key: getattr(arguments, key) for key in ("since", "until") if getattr(arguments, key)}
-    executions = [
-        execution
-        for job in dict.fromkeys(arguments.jobs or [""])
-        for execution in context.client.executions(job, query, limit=arguments.limit, page=1000)
-    ]
-    rows = sorted((job.to_row() for job in compute_stats(executions)), key=lambda job: job["job_name"])
+    query = {key: getattr(arguments, key) for key in ("since", "until") if getattr(arguments, key)}
+    query["limit"] = str(arguments.limit)
+    rows = [row for job in sorted(set(arguments.jobs)) or [""] for row in context.client.job_stats(job, query)]
     context.output.print_rows(sorted(rows, key=_SORT_KEYS[arguments.sort]), _LISTING, "No executions.")
 
 
@@ -108,8 +92,7 @@ def _compute_job_stats(name: str, runs: Sequence[Execution]) -> JobStats:
     success = sum(run["success"] for run in runs)
     seconds_taken = [seconds for run in runs if (seconds := measure_seconds(run)) is not None]
     outcomes = [run["success"] for run in runs if measure_seconds(run) is not None]
-    last = max((run["finished_at"] for run in runs if run["finished_at"]), key=datetime.fromisoformat, default=None)
-    return JobStats(name, success, len(runs) - success, seconds_taken, outcomes, last)
+    return JobStats(name, success, len(runs) - success, seconds_taken, outcomes)
 
 
 def measure_seconds(run: Execution) -> float | None:

@@ -455,6 +455,15 @@ class Settings(SignInSettings, NotificationSettings):
         values.retention_limit(parse_size, UNLIMITED_AGE_OR_SIZE),
         _storage_info("SIZE", "how much of the end of each execution's output to keep; none means no limit", "250KB"),
     ] = 256_000
+    retention_total: Annotated[
+        int | None,
+        values.retention_limit(parse_size, UNLIMITED_AGE_OR_SIZE),
+        _storage_info(
+            "SIZE",
+            "how much output to keep of all jobs together; none means no limit. By default 10GB, unless the history "
+            "already has more",
+        ),
+    ] = None
     retention_activity: Annotated[
         DurationNs | None,
         values.retention_age,

@@ -7,7 +7,7 @@ also recorded as an execution."""
 import binascii
 from abc import ABC, abstractmethod
 from base64 import b64decode, urlsafe_b64encode
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Annotated, Final
@@ -137,7 +137,8 @@ class ExecutionQuery(msgspec.Struct, frozen=True):
     """Selects the executions for which every condition holds. None matches all. The results are ordered by group and
     attempt, newest first, then by node and job.
 
-    `jobs` is a set of job names. `since` and `until` are inclusive limits for `group`."""
+    `jobs` is a set of job names. `since` and `until` are inclusive limits for `group`. `exit_codes` and
+    `min_start_delay` are hints from `search.py`: only a history with an index for them uses them."""
 
     job: str | None = None
     group: int | None = None
@@ -146,6 +147,8 @@ class ExecutionQuery(msgspec.Struct, frozen=True):
     since: TimeNs | None = None
     until: TimeNs | None = None
     jobs: frozenset[str] | None = None
+    exit_codes: frozenset[int] = frozenset()
+    min_start_delay: DurationNs | None = None
 
     def matches(self, execution: Execution) -> bool:
         return (
@@ -189,6 +192,15 @@ class DayCount:
     date: str
     success: int
     failed: int
+
+
+@dataclass(frozen=True, slots=True)
+class HistorySpace:
+    """The bytes that the contents of a history's file take, and those of its disk."""
+
+    used: int
+    disk_free: int
+    disk_size: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -292,6 +304,14 @@ class History(ABC):
     async def query(self, query: ExecutionQuery, *, limit: int = 100, cursor: str | None = None) -> ExecutionSlice:
         """Return the first `limit` matching executions after `cursor`. Raises ValueError for an invalid cursor."""
 
+    async def scan(self, query: ExecutionQuery) -> AsyncIterator[Sequence[Execution]]:
+        """Yield all matching executions in pages. Each job's are newest first, but the jobs come in any order."""
+        page = await self.query(query, limit=SCAN_PAGE_EXECUTIONS)
+        yield page.executions
+        while page.cursor is not None:
+            page = await self.query(query, limit=SCAN_PAGE_EXECUTIONS, cursor=page.cursor)
+            yield page.executions
+
     async def find_text_candidates(
         self, query: ExecutionQuery, text: Needle, *, cursor: str | None = None
     ) -> ExecutionSlice:
@@ -364,6 +384,28 @@ class History(ABC):
         """Delete one small batch of executions that are no longer kept, and return whether more may remain. `overrides`
         has the policies of jobs that set their own, and `retention` applies to all other jobs. If hundreds of jobs have
         new executions, some of them may be left for the calls after the next result False."""
+
+    async def measure_outputs(self) -> dict[str, int]:
+        """Return how many bytes of each job's output could be dropped. This may read all output. A backend with small
+        limits of its own returns nothing."""
+        return {}
+
+    async def drop_oldest_output(self, job: str, size: int) -> int:
+        """Replace the job's oldest outputs by a note until `size` bytes are gone, and return their bytes. The records
+        stay. A replicated history only changes this server's copy."""
+        return 0
+
+    async def measure_space(self) -> HistorySpace | None:
+        """Return the space of this server's file, or None without one. This is cheap."""
+        return None
+
+    async def give_space_back(self) -> None:
+        """Shrink this server's file if much of it is unused, or if its disk is nearly full."""
+        return
+
+    async def rebuild_if_old(self) -> None:
+        """Convert this server's file if it has an earlier release's layout. It can be used meanwhile."""
+        return
 
     @abstractmethod
     async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:

@@ -3,11 +3,13 @@
 import asyncio
 from abc import abstractmethod
 from collections import Counter, deque
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from operator import methodcaller
 from typing import Any
+
+import msgspec
 
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.nodes.messages import ExecutionKey
@@ -27,15 +29,22 @@ from dkronpy.storage.history.contract import (
     HistoryError,
     HistoryRejectedError,
     OutputLimit,
+    PagePosition,
     RetentionByJob,
     RetentionPolicy,
     StoredOutput,
     decode_cursor,
     encode_position,
 )
-from dkronpy.storage.history.output import MAX_OUTPUT_LIMIT_BYTES, read_output, read_tails
+from dkronpy.storage.history.output import (
+    MAX_OUTPUT_LIMIT_BYTES,
+    REPLACEMENT_SHIFT_BYTES,
+    read_output,
+    read_tails,
+    replacement_shift,
+)
 from dkronpy.storage.history.pruning import Pruner, TransactionRunner
-from dkronpy.storage.history.rules import count_by_day, newest_first, recent_dates, time_range_of_days
+from dkronpy.storage.history.rules import MAX_INT64, count_by_day, newest_first, recent_dates, time_range_of_days
 from dkronpy.storage.history.tables import IndexProgress, Tables, Work
 from dkronpy.storage.history.text import Needle
 from dkronpy.util.tasks import translate_spurious_cancel
@@ -166,12 +175,42 @@ _EXECUTIONS_PER_MOVE = 25
 """Moving an execution also copies its output."""
 _MAX_JOINT_DELETIONS = 2500
 """If the jobs have this many executions in total, they are deleted separately instead of reading all their keys."""
+_SCANNED_PER_PAGE = 2000
+_MAX_JOBS_PER_PAGE = 200
+_DROPPED_BYTES_PER_TRANSACTION = 2_000_000
+"""Some builds of SQLite overwrite what they delete, for which the write-ahead log needs room on a nearly full disk."""
+_DROPPED_NOTE = b"dkron: this output was dropped, because the history reached retention-total or its disk was full\n"
+
+
+async def _drop_outputs(keys: Sequence[ExecutionKey], tables: Tables) -> None:
+    """Replace outputs as `replace_output` does, but delete first: there may be no room for the note before that."""
+    for key, last in (await tables.last_extents(keys)).items():
+        await tables.trim(key, 0, last.end)
+        start = REPLACEMENT_SHIFT_BYTES + last.end - replacement_shift(last.end)
+        await tables.insert_pieces([(key, start, _DROPPED_NOTE)])
 
 
 async def _find_records(jobs: Sequence[str], tables: Tables) -> tuple[list[ExecutionKey], list[str]]:
     """Return the keys of these jobs' executions, and the names of the jobs that have statistics."""
     keys = await tables.keys_of_jobs(jobs, _MAX_JOINT_DELETIONS)
     return keys, [record.job for record in await tables.get_statistics(jobs)]
+
+
+async def _read_by_job(
+    query: ExecutionQuery, after: PagePosition, tables: Tables
+) -> tuple[list[Execution], PagePosition | None]:
+    """Read on in the job of `after`, and then in the next jobs. Return a page, and the position of its end."""
+    page: list[Execution] = []
+    job: str | None = after.job
+    for _ in range(_MAX_JOBS_PER_PAGE):
+        if job is None:
+            return page, None
+        position = after if job == after.job else None
+        page += await tables.read_page(msgspec.structs.replace(query, job=job), position, _SCANNED_PER_PAGE - len(page))
+        if len(page) == _SCANNED_PER_PAGE:
+            return page, PagePosition(page[-1].group, page[-1].attempt, page[-1].node, job)
+        job = await tables.next_job(job)
+    return page, None if job is None else PagePosition(MAX_INT64, MAX_INT64, "", job)
 
 
 class DatabaseHistory(History):
@@ -227,6 +266,17 @@ class DatabaseHistory(History):
         # One extra execution shows whether there is a next page.
         executions = await self._read(lambda tables: tables.read_page(query, after, limit + 1))
         return ExecutionSlice.of_first(executions, limit)
+
+    async def scan(self, query: ExecutionQuery) -> AsyncIterator[Sequence[Execution]]:
+        """A job's records lie together, so reading all of them job by job is several times as fast as by time."""
+        if query != ExecutionQuery(states=query.states):
+            async for page in super().scan(query):
+                yield page
+            return
+        after: PagePosition | None = PagePosition(MAX_INT64, MAX_INT64, "", "")
+        while after is not None:
+            page, after = await self._read(partial(_read_by_job, query, after))
+            yield page
 
     async def find_text_candidates(
         self, query: ExecutionQuery, text: Needle, *, cursor: str | None = None
@@ -314,6 +364,25 @@ class DatabaseHistory(History):
         self, retention: RetentionPolicy, *, overrides: RetentionByJob = NO_OVERRIDES, now: TimeNs, batch: int = 1000
     ) -> bool:
         return await self._pruner.prune(retention, overrides, now, batch)
+
+    async def measure_outputs(self) -> dict[str, int]:
+        sizes: dict[str, int] = {}
+        while more := await self._read(methodcaller("measure_outputs", next(reversed(sizes), ""))):
+            sizes |= more
+        return sizes
+
+    async def drop_oldest_output(self, job: str, size: int) -> int:
+        dropped = since = 0
+        while dropped < size and (outputs := await self._read(methodcaller("oldest_outputs", job, since))):
+            keys: list[ExecutionKey] = []
+            stop = min(size, dropped + _DROPPED_BYTES_PER_TRANSACTION)
+            for key, stored in outputs:
+                if dropped < stop:
+                    keys.append(key)
+                    dropped += stored
+            await self._write(partial(_drop_outputs, keys))
+            since = keys[-1][1]
+        return dropped
 
     async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         if statistics:

@@ -1,4 +1,4 @@
-"""Searches the history by conditions that no backend has an index for, such as exit codes or text in the output. A
+"""Searches the history by conditions that few backends have an index for, such as exit codes or text in the output. A
 search scans executions until a time limit, and returns a cursor that continues where it stopped."""
 
 import time
@@ -83,6 +83,7 @@ async def search(
     The search stops after `timeout_seconds`, but always examines some executions. The cursor continues after the last
     examined execution, which need not match. Raises HistoryError, and ValueError for an invalid cursor."""
     deadline = time.monotonic() + timeout_seconds
+    query = msgspec.structs.replace(query, exit_codes=criteria.exit_codes, min_start_delay=criteria.min_start_delay)
     matches: list[Execution] = []
     while True:
         if criteria.text:

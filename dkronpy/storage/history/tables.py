@@ -5,7 +5,7 @@ A `group` is the id of a run, and also a time. A fire is a time at which a job w
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
@@ -21,6 +21,10 @@ Piece = tuple[int, bytes]
 """A stored part of an execution's output, as (offset, bytes). The pieces of one output do not overlap."""
 DayChange = tuple[ExecutionKey, str, int, int]
 """The change of a day's counters when an execution is written: (key, YYYY-MM-DD, successes, failures)."""
+
+MIN_DROPPED_PIECE_BYTES: Final = 200
+"""The total limit ignores smaller pieces, such as the note that replaces a dropped output."""
+MEASURED_ROWS: Final = 200
 
 
 class Extent(NamedTuple):
@@ -142,6 +146,14 @@ class Tables(ABC):
     @abstractmethod
     async def read_tails(self, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, tuple[int, list[Piece]]]:
         """Return each output's size and the pieces that hold its last bytes, as many as `lengths` says, in order."""
+
+    @abstractmethod
+    async def measure_outputs(self, after: str) -> dict[str, int]:
+        """Return the bytes of output of some of the next jobs whose names follow `after`, in order."""
+
+    @abstractmethod
+    async def oldest_outputs(self, job: str, since: int) -> list[tuple[ExecutionKey, int]]:
+        """Return the job's first `MEASURED_ROWS` outputs with group >= `since`, and their stored bytes."""
 
     # ---- counters, merge limits and statistics
 

@@ -17,7 +17,7 @@ from tests.unit.cli import test_formats
 from tests.unit.cli.conftest import Dkron
 from tests.unit.cli.test_commands import paths
 from tests.unit.cli.test_formats import SILENCE, TAKEN, WINDOW
-from tests.unit.cli.test_views import OVERVIEW, runs
+from tests.unit.cli.test_views import OVERVIEW, STATS
 
 OTHERS = {
     "dkron agent": "a node",
@@ -287,7 +287,6 @@ CALLER = {
     "via": "token",
     "expires_at": "2026-11-23T12:00:00Z",
 }
-STATS = [*runs(), *runs("quick", (0.001, 0.25))]
 PING = {"job_name": "backup", "path": "/v1/ping/4f0c", "url": "https://cron.example.com/v1/ping/4f0c"}
 PAUSE = {"paused": True, "since": "2026-11-21T12:00:00Z", "reason": "moving", "by": "ops"}
 ID = "1795139400000000000-2-n1"
@@ -346,7 +345,7 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
         ("backup", ID),
         {("POST", f"/v1/jobs/backup/executions/{ID}/kill"): {"id": ID, "state": "running"}},
     ),
-    "execution stats": ((), {("GET", "/v1/executions"): STATS}),
+    "execution stats": ((), {("GET", "/v1/stats/jobs"): STATS}),
     "executor list": ((), {("GET", "/v1/executors"): EXECUTORS}),
     "executor show": (("ping",), {("GET", "/v1/executors/ping"): EXECUTORS[0]}),
     "group delete": (("gpu",), {("DELETE", "/v1/groups/gpu"): GROUPS[1]}),

@@ -35,22 +35,25 @@ def runs(job: str = "backup", seconds: tuple[float, ...] = (1, 2, 4, 8)) -> list
     return found[::-1]
 
 
+STATS = [
+    {"job_name": "backup", "runs": 4, "success": 3, "failed": 1, "success_rate": 0.75}
+    | {"p50": 2.0, "p90": 8.0, "p99": 8.0, "max": 8.0}
+    | {"last": "2026-11-21T11:00:08.000000Z", "durations": [1.0, 2.0, 4.0, 8.0]},
+    {"job_name": "quick", "runs": 2, "success": 2, "failed": 0, "success_rate": 1.0}
+    | {"p50": 0.001, "p90": 0.25, "p99": 0.25, "max": 0.25}
+    | {"last": "2026-11-21T11:00:00.250000Z", "durations": [0.001, 0.25]},
+]
+
+
 def test_stats(dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    waits = make_execution("later", FIRST, state="skipped", attempt=0, started_at=None, finished_at=None)
-    server.on("GET", "/v1/executions", [*runs(), *runs("quick", (0.001,)), waits])
-    found = json.loads(dkron("execution", "stats", "--since", "2026-11-19T12:00Z", "--format", "json").out)
-    assert [job["job_name"] for job in found] == ["backup", "quick"]
-    backup = found[0]
-    assert (backup["runs"], backup["failed"], backup["success_rate"]) == (4, 1, 0.75)
-    assert [backup[key] for key in ("p50", "p90", "p99", "max")] == [2, 8, 8, 8]
-    assert backup["durations"] == [1, 2, 4, 8]
-    assert server.requests[0].query["status"] == "success,failed,timed_out,killed,lost"
-    assert server.requests[0].query["since"] == "2026-11-19T12:00:00Z"
+    server.on("GET", "/v1/stats/jobs", STATS)
+    assert json.loads(dkron("execution", "stats", "--since", "2026-11-19T12:00Z", "--format", "json").out) == STATS
+    assert server.requests[0].query == {"since": "2026-11-19T12:00:00Z", "limit": "10000"}
     for width in (80, 200):
         monkeypatch.setenv("COLUMNS", str(width))
         shown = dkron("run", "stats", "--format", "pretty", "--sort", "failed").out.splitlines()
         assert all(len(line) <= width for line in shown)
-        assert shown[1].startswith("backup     4       1     75 %      2s    8s")
+        assert shown[1].startswith("backup     4       1     75 %      2s     8s")
         assert shown[1].endswith("▂▃▅█")
     assert dkron("run", "stats").out.splitlines()[1] == (
         "backup\t4\t3\t1\t0.75\t2.0\t8.0\t8.0\t8.0\t2026-11-21T11:00:08.000000Z"
@@ -59,13 +62,13 @@ def test_stats(dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch
 
 
 def test_stats_of_some_jobs_and_without_runs(dkron: Dkron, server: FakeServer) -> None:
-    server.on("GET", "/v1/jobs/backup/executions", [])
+    server.on("GET", "/v1/stats/jobs", [])
     assert dkron("execution", "stats", "backup", "--format", "pretty").out == "No executions.\n"
-    assert dkron("execution", "stats", "nobody").code == 3
+    assert server.requests[0].query["job"] == "backup"
 
 
 def test_stats_count_a_job_once_even_if_it_is_named_twice(dkron: Dkron, server: FakeServer) -> None:
-    server.on("GET", "/v1/jobs/backup/executions", runs())
+    server.on("GET", "/v1/stats/jobs", STATS[:1])
     (row,) = json.loads(dkron("execution", "stats", "backup", "backup", "--format", "json").out)
     assert row["runs"] == 4
 

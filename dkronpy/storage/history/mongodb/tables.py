@@ -21,7 +21,15 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
 from dkronpy.storage.history.mongodb.schema import EXTERNAL_ID_FIELD, MongoAuditLog
 from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds, precedence
-from dkronpy.storage.history.tables import DayChange, Extent, Piece, States, Tables
+from dkronpy.storage.history.tables import (
+    MEASURED_ROWS,
+    MIN_DROPPED_PIECE_BYTES,
+    DayChange,
+    Extent,
+    Piece,
+    States,
+    Tables,
+)
 
 Database = AsyncDatabase[dict[str, Any]]
 Document = dict[str, Any]
@@ -213,6 +221,26 @@ class MongoTables(Tables):
             tails[ids[document["_id"]]][1].append((document["start"], document["data"]))
         return tails
 
+    async def _sum_pieces(self, runs: Document, name: Any, *stages: Document) -> list[Document]:
+        """Add up the pieces of some outputs by `name`. The index has all that this needs."""
+        length = {"$subtract": ["$stop", "$start"]}
+        pipeline: list[Document] = [
+            {"$match": {"run": runs, "$expr": {"$gte": [length, MIN_DROPPED_PIECE_BYTES]}}},
+            {"$group": {"_id": name, "size": {"$sum": length}}},
+            {"$sort": {"_id": 1}},
+        ]
+        return await (await self._output.aggregate([*pipeline, *stages], allowDiskUse=True)).to_list()
+
+    async def measure_outputs(self, after: str) -> dict[str, int]:
+        job = {"$arrayElemAt": [{"$split": ["$run", "\0"]}, 0]}
+        return {each["_id"]: each["size"] for each in await self._sum_pieces({"$gte": f"{after}\1"}, job)}
+
+    async def oldest_outputs(self, job: str, since: int) -> list[tuple[ExecutionKey, int]]:
+        # The groups of all times since 2001 have the same number of digits, so their texts sort by time.
+        runs = {"$gte": f"{job}\0{since}", "$lt": f"{job}\1"}
+        documents = await self._sum_pieces(runs, "$run", {"$limit": MEASURED_ROWS})
+        return [(_key_from_id(each["_id"]), each["size"]) for each in documents]
+
     # ---- counters, merge limits and statistics
 
     async def daily_counts(self, first: str, last: str) -> list[DayCount]:
@@ -334,6 +362,11 @@ def execution_document(execution: Execution) -> Document:
 
 def _id(key: ExecutionKey) -> str:
     return f"{key[0]}\0{key[1]}\0{key[2]}\0{key[3]}"
+
+
+def _key_from_id(id: str) -> ExecutionKey:
+    job, group, attempt, node = id.split("\0", 3)
+    return job, int(group), int(attempt), node
 
 
 def _piece_id(key: ExecutionKey, start: int) -> str:

@@ -51,6 +51,10 @@ class SqlConnection(ABC):
         """Return as much of a text as the database can search for."""
         return text.searchable_part
 
+    def unusual_condition(self, query: ExecutionQuery) -> str:
+        """Return the condition that finds the query's exit codes or delays in the index `unusual`, if it has them."""
+        return ""
+
     @abstractmethod
     async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
         """Execute a statement with a value for each `:name` in it, and return its rows."""
@@ -250,6 +254,11 @@ def _range_statement(
 
     Every index except the primary key has the state before the columns of the order, so each state is a range of its
     own. SQLite merges these ranges without sorting and stops at the limit. Other databases limit each range."""
+    if unusual := sql.unusual_condition(query):
+        conditions, named = _name_conditions(sql, query)
+        where = " AND ".join([*conditions, *([in_states(query.states)] if query.states else []), unusual, range_])
+        select = f"SELECT {columns} FROM execution{sql.hint('unusual')} WHERE {where}"
+        return f"{select} {_ORDER_SQL} LIMIT :limit", parameters | named
     selects: list[str] = []
     values = dict(parameters)
     for number, part in enumerate(split_by_job(query)):

@@ -15,7 +15,15 @@ from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosit
 from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds, newest_first
 from dkronpy.storage.history.sql import statements
 from dkronpy.storage.history.sql.statements import POSITION_SQL, Columns, Parameters, Rows, column_text, in_states
-from dkronpy.storage.history.tables import DayChange, Extent, Piece, States, Tables
+from dkronpy.storage.history.tables import (
+    MEASURED_ROWS,
+    MIN_DROPPED_PIECE_BYTES,
+    DayChange,
+    Extent,
+    Piece,
+    States,
+    Tables,
+)
 from dkronpy.storage.history.text import ESCAPE, Needle
 
 KEY_COLUMNS: Final[Columns] = {"job": str, "grp": int, "attempt": int, "node": str}
@@ -268,6 +276,14 @@ class SqlTables(Tables):
         rows = await self._look_up(columns, "output", {**KEY_COLUMNS, "begin_at": int}, wanted, in_tail)
         return {key: (sizes[key], pieces) for key, pieces in group_by_output(rows).items()}
 
+    async def measure_outputs(self, after: str) -> dict[str, int]:
+        rows = await self._sql.fetch(_sum_pieces_sql("job", "job > :after"), after=after)
+        return {column_text(job): int(size) for job, size in rows}
+
+    async def oldest_outputs(self, job: str, since: int) -> list[tuple[ExecutionKey, int]]:
+        statement = _sum_pieces_sql(_KEY_LIST_SQL, "job = :job AND grp >= :since")
+        return [(_key_from_row(row), int(row[4])) for row in await self._sql.fetch(statement, job=job, since=since)]
+
     # ---- counters, merge limits and statistics
 
     async def daily_counts(self, first: str, last: str) -> list[DayCount]:
@@ -371,6 +387,13 @@ class SqlTables(Tables):
         select = f"SELECT grp FROM execution{self._sql.hint('by_job_state')} WHERE job = :job AND grp > :above"
         statement = " UNION ALL ".join(f"{select} AND state = '{state}'" for state in NOT_RUN_STATES)
         return sorted({row[0] for row in await self._sql.fetch(statement, job=job, above=above)})
+
+
+def _sum_pieces_sql(columns: str, condition: str) -> str:
+    return (
+        f"SELECT {columns}, sum(length(data)) FROM output WHERE {condition} "
+        f"AND length(data) >= {MIN_DROPPED_PIECE_BYTES} GROUP BY {columns} ORDER BY {columns} LIMIT {MEASURED_ROWS}"
+    )
 
 
 def execution_rows(executions: Iterable[Execution]) -> list[tuple[Any, ...]]:

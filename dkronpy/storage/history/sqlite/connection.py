@@ -1,28 +1,41 @@
-"""Connects to the history's SQLite file, and commits batches of work. These functions block."""
+"""Connects to the history's SQLite file, updates its schema, and commits batches of work. These functions block."""
 
 import logging
 import operator
+import os
+import shutil
 import sqlite3
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryFullError
+from dkronpy.storage.history.sqlite import schema
 from dkronpy.storage.history.text import contains_any_case
-from dkronpy.util.disk_space import is_low_on_space
+from dkronpy.util.disk_space import MAX_RESERVED_BYTES, reserved_bytes
 
 log = logging.getLogger(__name__)
 
 _WAL_SIZE_LIMIT_BYTES = 64 << 20
 """The write-ahead log shrinks to this size after a long read has made it grow."""
+_LAST_BYTES = 16 << 20
+"""The file never grows into this much of a disk, so that the store can still take the edit that shortens it."""
+_MAX_PAGES = (1 << 30) - 1
 _DISK_FULL_CODES = frozenset({sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE})
 _CORRUPTION_CODES = frozenset({sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_CORRUPT})
 
 ConnectionWork = Callable[[sqlite3.Connection], Any]
 WorkOutcome = tuple[Any, Exception | None]
 """The result of some work, or its error."""
+
+
+def create_file(path: Path) -> None:
+    """Create the file if needed, for its owner alone. The -wal and -shm files get the same mode."""
+    os.close(os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
+    path.chmod(0o600)
 
 
 def connect(path: Path) -> sqlite3.Connection:
@@ -39,17 +52,55 @@ def connect(path: Path) -> sqlite3.Connection:
     return connection
 
 
+def migrate(connection: sqlite3.Connection, path: Path) -> None:
+    """Update the schema to the newest version. Raises HistoryError if it is newer or belongs to another program."""
+    (application,) = connection.execute("PRAGMA application_id").fetchone()
+    (version,) = connection.execute("PRAGMA user_version").fetchone()
+    (objects,) = connection.execute("SELECT count(*) FROM sqlite_master").fetchone()
+    if application != schema.APPLICATION_ID and (application or version or objects):
+        raise HistoryError(f"{path} is another program's database: move it away, or name another file for the history")
+    newest = len(schema.MIGRATIONS)
+    if version > newest:
+        raise HistoryError(
+            f"the history {path} has schema {version}, but this version of dkronpy only knows schemas up to "
+            f"{newest}: start the newer version that wrote it, or move the file away to start a new history"
+        )
+    if not objects:
+        connection.execute("PRAGMA auto_vacuum = INCREMENTAL")
+    connection.execute("PRAGMA journal_mode = WAL")
+    for number, script in enumerate(schema.MIGRATIONS[version:], version + 1):
+        set_version = f"PRAGMA application_id = {schema.APPLICATION_ID}; PRAGMA user_version = {number};"
+        connection.executescript(f"BEGIN IMMEDIATE; {script} {set_version} COMMIT;")
+    stored = {name for (name,) in connection.execute("SELECT name FROM sqlite_master")}
+    if missing := [script for name, script in schema.UNVERSIONED_OBJECTS.items() if name not in stored]:
+        connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
+
+
 def commit_batch(connection: sqlite3.Connection, path: Path, batch: Sequence[ConnectionWork]) -> list[WorkOutcome]:
     """Do `batch` in one transaction. After an error, retry each item alone, so that only a faulty one fails."""
-    outcomes = _commit(connection, path, batch)
+    try:
+        disk = shutil.disk_usage(path)
+    except OSError:  # `check_in_place` reports a file that was removed.
+        return _commit(connection, path, batch)
+    if disk.free >= MAX_RESERVED_BYTES:
+        return _commit(connection, path, batch)
+    may_grow = disk.free >= min(reserved_bytes(disk.total) // 2, _LAST_BYTES)
+    outcomes = _commit(connection, path, batch if may_grow else [partial(_without_growth, work) for work in batch])
     try:
         # SQLite only reuses the write-ahead log once it is large. On a nearly full disk, it would take the store's last
         # room before that, and then not even a deletion could be written.
-        if is_low_on_space(path):
-            connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
-    except (OSError, sqlite3.Error) as error:  # The outcomes stand.
+        connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
+    except sqlite3.Error as error:  # The outcomes stand.
         log.debug("the history %s can't be checkpointed: %s", path, error)
     return outcomes
+
+
+def _without_growth(work: ConnectionWork, connection: sqlite3.Connection) -> Any:
+    connection.execute("PRAGMA max_page_count = 1").fetchall()  # SQLite raises it to the current size.
+    try:
+        return work(connection)
+    finally:
+        connection.execute(f"PRAGMA max_page_count = {_MAX_PAGES}").fetchall()
 
 
 def _commit(connection: sqlite3.Connection, path: Path, batch: Sequence[ConnectionWork]) -> list[WorkOutcome]:

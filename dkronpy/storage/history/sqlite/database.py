@@ -17,9 +17,18 @@ from typing import Any
 import msgspec
 
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError
-from dkronpy.storage.history.sqlite import schema
-from dkronpy.storage.history.sqlite.connection import ConnectionWork, WorkOutcome, commit_batch, connect, history_error
+from dkronpy.storage.history.sqlite.connection import (
+    ConnectionWork,
+    WorkOutcome,
+    commit_batch,
+    connect,
+    create_file,
+    history_error,
+    migrate,
+)
+from dkronpy.storage.history.sqlite.rebuild import FileRebuild, discard_rebuilt_file
 from dkronpy.storage.history.sqlite.writing_process import WritingProcess
+from dkronpy.util.files.durable import sync_directory
 
 log = logging.getLogger(__name__)
 
@@ -63,6 +72,9 @@ class SqliteDatabase:
         """The connection whose transaction keeps the file frozen."""
         self._descriptor: int | None = None
         """The descriptor for reading the frozen file. It stays open: closing it would release SQLite's locks."""
+        self._write_lock = threading.Lock()
+        self._rebuild_lock = threading.Lock()
+        self._rebuild: FileRebuild | None = None
 
     async def open(self) -> None:
         """Connect, and update the schema to the newest version. Raises HistoryError."""
@@ -101,7 +113,7 @@ class SqliteDatabase:
         HistoryError."""
         self._check_open()
         try:
-            moved = (await self._loop.run_in_executor(self._pool, self._path.stat)).st_ino != self._inode
+            moved = await self.read(lambda _: self._path.stat().st_ino != self._inode)  # Reads exclude a rebuild's end.
         except FileNotFoundError:
             moved = True
         except OSError as error:
@@ -149,6 +161,26 @@ class SqliteDatabase:
             if self._freezer is freezer:
                 self._freezer = None
 
+    async def checkpoint(self) -> None:
+        """Move the write-ahead log into the file, as far as readers allow. Only that makes the file shrink."""
+
+        def work() -> None:
+            with self._write_lock:
+                self._connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
+
+        self._check_open()
+        try:
+            await self._loop.run_in_executor(self._pool, work)
+        except sqlite3.Error as error:
+            raise history_error(self._path, error) from error
+
+    async def rebuild(self) -> None:
+        """Replace the file by a copy with the current layout, while reads and writes go on. Raises HistoryError."""
+        try:
+            await asyncio.to_thread(self._run_rebuild)
+        except (OSError, sqlite3.Error) as error:
+            raise history_error(self._path, error) from error
+
     def _check_open(self) -> None:
         if not self.is_open:
             raise HistoryError(f"the history {self._path} is not open")
@@ -166,31 +198,42 @@ class SqliteDatabase:
     # Everything below runs in threads.
 
     def _start(self) -> None:
-        # The -wal and -shm files get the same mode.
-        os.close(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
-        self._path.chmod(0o600)
-        self._inode = self._path.stat().st_ino
+        create_file(self._path)
+        discard_rebuilt_file(self._path)
         self._readers: queue.SimpleQueue[sqlite3.Connection] = queue.SimpleQueue()
-        with ExitStack() as close_on_error:
-            self._connection = close_on_error.enter_context(closing(connect(self._path)))
-            _migrate(self._connection, self._path)
-            for _ in range(_READER_THREADS):
-                reader = close_on_error.enter_context(closing(connect(self._path)))
-                reader.execute("PRAGMA query_only = ON")
-                self._readers.put(reader)
-            self._process = WritingProcess(self._path)
-            close_on_error.pop_all()
+        for reader in self._connect():
+            self._readers.put(reader)
         self._pool = ThreadPoolExecutor(_READER_THREADS, thread_name_prefix="history-reader")
         self._requests: queue.SimpleQueue[_WriterRequest | None] = queue.SimpleQueue()
         self._writer = threading.Thread(target=self._run_writer, name="history-writer", daemon=True)
         self._writer.start()
 
+    def _connect(self) -> list[sqlite3.Connection]:
+        """Open the connection for writing, and return those for reading."""
+        self._inode = self._path.stat().st_ino
+        with ExitStack() as close_on_error:
+            self._connection = close_on_error.enter_context(closing(connect(self._path)))
+            migrate(self._connection, self._path)
+            readers = [close_on_error.enter_context(closing(connect(self._path))) for _ in range(_READER_THREADS)]
+            for reader in readers:
+                reader.execute("PRAGMA query_only = ON")
+            self._process = WritingProcess(self._path)
+            close_on_error.pop_all()
+        return readers
+
     def _stop(self) -> None:
-        self._pool.shutdown()
+        with self._rebuild_lock:  # A rebuild stops as soon as it sees that the file is no longer open.
+            self._pool.shutdown()
         for _ in range(_READER_THREADS):
             self._readers.get_nowait().close()
         self._requests.put(None)
         self._writer.join()
+        self._disconnect()
+
+    def _disconnect(self) -> None:
+        """Close all but the connections for reading."""
+        self._process.close()
+        self._connection.close()
         freezer = self._freezer
         self._freezer = None
         if freezer is not None:
@@ -199,8 +242,46 @@ class SqliteDatabase:
             os.close(self._descriptor)
             self._descriptor = None
 
+    def _run_rebuild(self) -> None:
+        with self._rebuild_lock, ExitStack() as cleanup:
+            self._check_open()
+            with self._write_lock:
+                rebuild = self._rebuild = FileRebuild(self._path, cleanup)
+            try:
+                rebuild.copy(lambda: self.is_open)
+            except BaseException:
+                with self._write_lock:
+                    self._rebuild = None
+                raise
+            with self._write_lock:
+                self._rebuild = None
+                rebuild.finish()
+                self._swap_in(rebuild.path)
+
+    def _swap_in(self, new: Path) -> None:
+        if self._freezer is not None:
+            raise HistoryError("another server is copying the history")
+        path = self._path.resolve()
+        readers = [self._readers.get() for _ in range(_READER_THREADS)]
+        try:
+            for reader in readers:
+                reader.close()
+            self._disconnect()
+            if os.path.exists(f"{path}-wal"):  # The last connection deletes it.
+                raise HistoryError(f"another program has the history {path} open")
+            if path.stat().st_ino != self._inode:
+                raise HistoryError(f"the history {path} was replaced while in use")
+            new.replace(path)
+            sync_directory(path.parent)
+        finally:
+            try:
+                readers = self._connect()
+            finally:  # Closed connections make reads fail instead of wait.
+                for reader in readers:
+                    self._readers.put(reader)
+
     def _read_snapshot[T](self, work: Callable[[sqlite3.Connection], T]) -> T:
-        connection = self._readers.get_nowait()  # there is one for each thread
+        connection = self._readers.get()  # There is one for each thread, except at the end of a rebuild.
         try:
             connection.execute("BEGIN")
             return work(connection)
@@ -213,15 +294,24 @@ class SqliteDatabase:
 
     def _run_writer(self) -> None:
         """Commit waiting requests until `close`."""
-        with closing(self._connection), closing(self._process):
-            while batch := self._next_batch():
-                works = [request.work for request in batch]
-                outcomes = self._process.commit(works) if all(request.is_portable for request in batch) else None
-                if outcomes is None:
-                    started = time.thread_time()
-                    outcomes = commit_batch(self._connection, self._path, works)
-                    self._process.add_load(time.thread_time() - started)
-                self._loop.call_soon_threadsafe(self._resolve, batch, outcomes)
+        while batch := self._next_batch():
+            with self._write_lock:
+                outcomes = self._commit(batch)
+            self._loop.call_soon_threadsafe(self._resolve, batch, outcomes)
+
+    def _commit(self, batch: Sequence[_WriterRequest]) -> list[WorkOutcome]:
+        works = [request.work for request in batch]
+        is_portable = all(request.is_portable for request in batch)
+        outcomes = self._process.commit(works) if is_portable else None
+        if outcomes is None:
+            started = time.thread_time()
+            outcomes = commit_batch(self._connection, self._path, works)
+            self._process.add_load(time.thread_time() - started)
+        if self._rebuild is not None and is_portable:
+            self._rebuild.remember([work for work, (_, error) in zip(works, outcomes, strict=True) if error is None])
+        elif self._rebuild is not None:
+            self._rebuild.give_up("the servers are copying or reorganizing the history")
+        return outcomes
 
     def _next_batch(self) -> list[_WriterRequest]:
         """Wait for requests and return them. Return nothing after `close`."""
@@ -265,27 +355,3 @@ def _freeze(connection: sqlite3.Connection) -> int:
         time.sleep(_FREEZE_TIMEOUT_SECONDS / 20)
     connection.execute("BEGIN")
     return connection.execute("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").fetchone()[0]
-
-
-def _migrate(connection: sqlite3.Connection, path: Path) -> None:
-    """Update the schema to the newest version. Raises HistoryError if it is newer or belongs to another program."""
-    (application,) = connection.execute("PRAGMA application_id").fetchone()
-    (version,) = connection.execute("PRAGMA user_version").fetchone()
-    (objects,) = connection.execute("SELECT count(*) FROM sqlite_master").fetchone()
-    if application != schema.APPLICATION_ID and (application or version or objects):
-        raise HistoryError(f"{path} is another program's database: move it away, or name another file for the history")
-    newest = len(schema.MIGRATIONS)
-    if version > newest:
-        raise HistoryError(
-            f"the history {path} has schema {version}, but this version of dkronpy only knows schemas up to "
-            f"{newest}: start the newer version that wrote it, or move the file away to start a new history"
-        )
-    connection.execute("PRAGMA journal_mode = WAL")
-    for number, script in enumerate(schema.MIGRATIONS[version:], version + 1):
-        set_version = f"PRAGMA application_id = {schema.APPLICATION_ID}; PRAGMA user_version = {number};"
-        connection.executescript(f"BEGIN IMMEDIATE; {script} {set_version} COMMIT;")
-    stored = {name for (name,) in connection.execute("SELECT name FROM sqlite_master")}
-    if missing := [script for name, script in schema.UNVERSIONED_OBJECTS.items() if name not in stored]:
-        connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
-    if connection.execute(schema.HAS_OLD_WRITER_SQL).fetchone():
-        connection.executescript(f"BEGIN IMMEDIATE; {schema.INVALIDATE_INDEX_SQL} COMMIT;")

@@ -1,23 +1,38 @@
 """Keeps the history of executions in an SQLite file. It adapts the shared SQL code to SQLite's dialect and threads."""
 
+import logging
+import shutil
 import sqlite3
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.storage.history.contract import History, OutputLimit, keep_whole_output
+from dkronpy.storage.history.contract import (
+    ExecutionQuery,
+    History,
+    HistoryError,
+    HistorySpace,
+    OutputLimit,
+    keep_whole_output,
+)
 from dkronpy.storage.history.database import DatabaseHistory
 from dkronpy.storage.history.options import HistoryOptions
+from dkronpy.storage.history.rules import MAX_INT64
 from dkronpy.storage.history.sql.indexed_tables import IndexedTables
 from dkronpy.storage.history.sql.statements import Columns, Parameters, RowByRowConnection, Rows
+from dkronpy.storage.history.sqlite import schema
+from dkronpy.storage.history.sqlite.connection import history_error
 from dkronpy.storage.history.sqlite.database import SqliteDatabase
-from dkronpy.storage.history.sqlite.schema import CLEAR_OLD_WRITER_SQL
 from dkronpy.storage.history.tables import DayChange, Work
 from dkronpy.storage.history.text import Needle
+from dkronpy.util.disk_space import reserved_bytes
+
+log = logging.getLogger(__name__)
 
 # ---- The history's SQL in SQLite's dialect.
 
@@ -40,6 +55,16 @@ class SqliteConnection(RowByRowConnection):
 
     def searchable_part(self, text: Needle) -> bytes:
         return text.data
+
+    def unusual_condition(self, query: ExecutionQuery) -> str:
+        conditions: list[str] = []
+        if query.exit_codes and 0 not in query.exit_codes:
+            conditions.append(f"{schema.EXIT_CODE_SQL} IN ({', '.join(f'{code:d}' for code in query.exit_codes)})")
+        if (delay := query.min_start_delay or 0) >= schema.MIN_INDEXED_DELAY_NS:
+            conditions.append(f"{schema.DELAY_SQL} >= {min(delay, MAX_INT64):d}")
+        if conditions and self._connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'unusual'").fetchone():
+            return " AND ".join([schema.IS_UNUSUAL_SQL, *conditions])
+        return ""
 
     async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
         return self._connection.execute(statement, parameters).fetchall()
@@ -69,12 +94,14 @@ class SqliteTables(IndexedTables):
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
         await super().put(executions, days)
         await self.invalidate_blocks({execution.group for execution in executions})
-        if days:
-            # A trigger has just flagged this write as coming from an older release (see `sqlite/schema.py`).
-            await self._sql.fetch(CLEAR_OLD_WRITER_SQL)
 
 
 # ---- The history of a single server: an SQLite database beside the embedded store.
+
+_MIN_UNUSED_BYTES: Final = 4 << 20
+_MAX_UNUSED_SHARE: Final = 0.25
+"""A file keeps some unused pages, because it would soon need them again."""
+_FREED_PAGES_PER_TRANSACTION: Final = 250
 
 
 class SqliteHistory(DatabaseHistory):
@@ -82,6 +109,7 @@ class SqliteHistory(DatabaseHistory):
 
     def __init__(self, path: Path, *, output_limit: OutputLimit = keep_whole_output) -> None:
         super().__init__(output_limit)
+        self._path = path
         self._database = SqliteDatabase(path)
 
     async def open(self) -> None:
@@ -99,6 +127,45 @@ class SqliteHistory(DatabaseHistory):
 
     async def _read_for_pruning[T](self, work: Work[T]) -> T:
         return await self._write(work)  # A reading thread would always use the server's own process.
+
+    async def measure_space(self) -> HistorySpace:
+        space, unused, _ = await self._database.read(self._measure)
+        return replace(space, disk_free=space.disk_free + unused)  # An old file can't shrink, but reuses its pages.
+
+    def _measure(self, connection: sqlite3.Connection) -> tuple[HistorySpace, int, bool]:
+        """Return the file's space, its unused bytes, and whether it has the current layout, in which it can shrink."""
+        names = ("page_size", "page_count", "freelist_count", "auto_vacuum")
+        size, pages, unused, can_shrink = (connection.execute(f"PRAGMA {name}").fetchone()[0] for name in names)
+        try:
+            disk = shutil.disk_usage(self._path)
+        except OSError as error:
+            raise history_error(self._path, error) from error
+        return HistorySpace((pages - unused) * size, disk.free, disk.total), unused * size, bool(can_shrink)
+
+    async def give_space_back(self) -> None:
+        space, unused, can_shrink = await self._database.read(self._measure)
+        is_low = space.disk_free < reserved_bytes(space.disk_size)
+        if can_shrink and unused > (0 if is_low else _MIN_UNUSED_BYTES + space.used * _MAX_UNUSED_SHARE):
+            while await self._database.write(_free_pages, is_portable=True):
+                pass
+            await self._database.checkpoint()
+
+    async def rebuild_if_old(self) -> None:
+        space, _, is_current = await self._database.read(self._measure)
+        if is_current:
+            return
+        if (missing := space.used + reserved_bytes(space.disk_size) - space.disk_free) > 0:
+            raise HistoryError(f"the disk of {self._path} lacks {(missing >> 20) + 1} MB for a copy of it")
+        log.info("converting the history %s to a smaller layout", self._path)
+        await self._database.rebuild()
+        log.info("the history %s is converted", self._path)
+
+
+def _free_pages(connection: sqlite3.Connection) -> bool:
+    """Cut some unused pages off the file, and return whether more remain."""
+    (unused,) = connection.execute("PRAGMA freelist_count").fetchone()
+    connection.execute(f"PRAGMA incremental_vacuum({_FREED_PAGES_PER_TRANSACTION})").fetchall()
+    return unused > _FREED_PAGES_PER_TRANSACTION
 
 
 def create(options: HistoryOptions) -> History:

@@ -55,23 +55,28 @@ def _invalidation_trigger(name: str, change: str) -> str:
 
 
 # A trigger on `execution` would make recording a third slower, so `SqliteTables` itself invalidates the index for new
-# executions. Older releases don't. To detect them, triggers on the table `day`, which each result changes, set the flag
-# in `unknown_writer`, and only newer releases clear it again.
+# executions. The table `unknown_writer` is unused, but release 0.4.0 fails without it.
 TEXT_INDEX_SQL: Final = f"""
     CREATE TABLE output_words (upto INTEGER PRIMARY KEY, data BLOB);
     CREATE INDEX empty_words ON output_words (upto) WHERE data IS NULL;
     {_invalidation_trigger("late_output", "INSERT ON output")}
     {_invalidation_trigger("longer_output", "UPDATE OF data ON output")}
     CREATE TABLE unknown_writer (wrote INTEGER NOT NULL);
-    INSERT INTO unknown_writer VALUES (0);
-    CREATE TRIGGER first_of_day AFTER INSERT ON day BEGIN UPDATE unknown_writer SET wrote = 1; END;
-    CREATE TRIGGER later_of_day AFTER UPDATE ON day BEGIN UPDATE unknown_writer SET wrote = 1; END;
 """
-CLEAR_OLD_WRITER_SQL: Final = "UPDATE unknown_writer SET wrote = 0"
-"""This statement ends each write that changes the table `day`."""
-HAS_OLD_WRITER_SQL: Final = "SELECT 1 FROM unknown_writer WHERE wrote = 1"
-"""This query returns a row if an older release has written to the history. The index must then be invalidated."""
-INVALIDATE_INDEX_SQL: Final = f"UPDATE output_words SET data = NULL; {CLEAR_OLD_WRITER_SQL};"
+
+
+# ---- The index for searches by exit code or start delay. It leaves out the usual runs, so they cost it no space.
+
+
+def _field_sql(name: str) -> str:
+    """A damaged record must not fail the statement that deletes it."""
+    return f"CASE WHEN json_valid(CAST(record AS TEXT)) THEN json_extract(CAST(record AS TEXT), '$.{name}') END"
+
+
+EXIT_CODE_SQL: Final = _field_sql("exit_code")
+DELAY_SQL: Final = f"({_field_sql('started')} - coalesce({_field_sql('fire')}, grp))"
+MIN_INDEXED_DELAY_NS: Final = 1_000_000_000
+IS_UNUSUAL_SQL: Final = f"({EXIT_CODE_SQL} <> 0 OR {DELAY_SQL} >= {MIN_INDEXED_DELAY_NS})"
 
 
 # ---- The tables of a history in SQLite.
@@ -84,7 +89,11 @@ MIGRATIONS = (
     # kind of query filters by, then those that it sorts by, so a page reads only the entries that it returns. `job`
     # counts each job's groups, those that ran and those that did not. `folded` is its merge limit (see `Tables`):
     # groups up to it are not counted in `idle`.
-    """
+    #
+    # In the files of releases up to 0.4.0, `output` is WITHOUT ROWID, where a row beyond 1 kB takes a page of its own
+    # and is read whole for each comparison. They also lack the index `unusual`, and can't shrink. `rebuild.py` converts
+    # them. The version is the same, because the same statements work with both layouts.
+    f"""
     CREATE TABLE execution (
         job TEXT NOT NULL,
         grp INTEGER NOT NULL,
@@ -99,6 +108,8 @@ MIGRATIONS = (
     CREATE INDEX by_job_node ON execution (job, node, state, grp DESC, attempt DESC);
     CREATE INDEX by_state ON execution (state, grp DESC, attempt DESC, node, job);
     CREATE INDEX by_node ON execution (node, state, grp DESC, attempt DESC, job);
+    CREATE INDEX unusual ON execution (grp DESC, attempt DESC, node, job, state, {EXIT_CODE_SQL}, {DELAY_SQL})
+        WHERE {IS_UNUSUAL_SQL};
     CREATE INDEX by_end ON execution (ended) WHERE ended IS NOT NULL;
     CREATE TABLE output (
         job TEXT NOT NULL,
@@ -108,7 +119,7 @@ MIGRATIONS = (
         start INTEGER NOT NULL,
         data BLOB NOT NULL,
         PRIMARY KEY (job, grp, attempt, node, start)
-    ) WITHOUT ROWID;
+    );
     CREATE TABLE job (
         job TEXT PRIMARY KEY,
         ran INTEGER NOT NULL,

@@ -127,6 +127,7 @@ def paths() -> Iterator[str]:
     yield from ("busy", "stats", f"recent?{both}", "overview", "period", "period?since=2026-11-01T00:00:00Z")
     yield from ("schedule/heatmap?jobs=true", "schedule/heatmap?minutes=5", f"recipients?{both}")
     yield from ("timeline", "timeline?by=node", "timeline?by=group", f"timeline?{both}", "timeline/overlaps")
+    yield from ("stats/jobs", "stats/jobs?limit=3", "stats/jobs?job=b-1")
     yield from ("notifications", "notifications?limit=1", "notifications?job=b-1")
 
 

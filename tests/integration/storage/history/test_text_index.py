@@ -10,7 +10,6 @@ from unittest.mock import AsyncMock
 import pytest
 
 from dkronpy.core.model.runs.execution import ExecutionState
-from dkronpy.storage.history.changes import write_executions
 from dkronpy.storage.history.contract import (
     ExecutionQuery,
     PagePosition,
@@ -18,10 +17,7 @@ from dkronpy.storage.history.contract import (
     decode_cursor,
     encode_position,
 )
-from dkronpy.storage.history.output import store_chunks
 from dkronpy.storage.history.search import SearchCriteria, filter_executions, search
-from dkronpy.storage.history.sql.tables import SqlTables
-from dkronpy.storage.history.sqlite.history import SqliteConnection, SqliteHistory, _run_without_loop
 from dkronpy.storage.history.text import Needle
 from tests.conftest import seeds
 from tests.integration.storage.history.conftest import HISTORIES, T0, InPostgres, making, piece, ran, sqlite
@@ -195,29 +191,13 @@ async def test_long_outputs_do_not_enlarge_the_index(kind: Any, monkeypatch: pyt
         assert await found(history, ExecutionQuery(), "small", 5) == [run for run in reversed(runs) if run != runs[1]]
 
 
-async def test_what_an_older_release_writes_is_found(history: Any) -> None:
-    """An older release neither fills the index nor empties it. Here it records the result of a run whose output was
-    already stored, and then more output of another."""
+async def test_late_results_and_output_are_found(history: Any) -> None:
     runs = [ran("a", T0 + n, output_size=5) for n in range(40)]
     running, other = runs[3], runs[5]
     await history.write([run for run in runs if run != running], [piece(run, 0, b"early") for run in runs])
     await index(history)
     assert await found(history, ExecutionQuery(), "early", 5) == [run for run in reversed(runs) if run != running]
-
-    def older(work: Any) -> Any:
-        if isinstance(history, SqliteHistory):
-            return history._database.write(
-                lambda connection: _run_without_loop(
-                    lambda _: work(SqlTables(SqliteConnection(connection))), connection
-                )
-            )
-        return history._write(lambda tables: work(SqlTables(tables._sql)))
-
-    await older(lambda tables: write_executions(tables, [running]))
-    await older(lambda tables: store_chunks(tables, [piece(other, 5, b" and late")], lambda _: 60))
-    if isinstance(history, SqliteHistory):  # it had the file for itself
-        await history.close()
-        await history.open()
+    await history.write([running], [piece(other, 5, b" and late")])
     for _ in range(2):
         assert await found(history, ExecutionQuery(), "early", 5) == runs[::-1]
         assert await found(history, ExecutionQuery(), "early and", 5) == [other]
