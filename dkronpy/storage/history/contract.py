@@ -137,8 +137,9 @@ class ExecutionQuery(msgspec.Struct, frozen=True):
     """Selects the executions for which every condition holds. None matches all. The results are ordered by group and
     attempt, newest first, then by node and job.
 
-    `jobs` is a set of job names. `since` and `until` are inclusive limits for `group`. `exit_codes` and
-    `min_start_delay` are hints from `search.py`: only a history with an index for them uses them."""
+    `jobs` is a set of job names. `since` and `until` are inclusive limits for `group`. `exit_codes`,
+    `min_start_delay` and `only_triggered` are hints from `search.py`: only a history with an index for them uses them.
+    The last one says that plain fires of a schedule are not wanted."""
 
     job: str | None = None
     group: int | None = None
@@ -149,6 +150,7 @@ class ExecutionQuery(msgspec.Struct, frozen=True):
     jobs: frozenset[str] | None = None
     exit_codes: frozenset[int] = frozenset()
     min_start_delay: DurationNs | None = None
+    only_triggered: bool = False
 
     def matches(self, execution: Execution) -> bool:
         return (

@@ -83,7 +83,12 @@ async def search(
     The search stops after `timeout_seconds`, but always examines some executions. The cursor continues after the last
     examined execution, which need not match. Raises HistoryError, and ValueError for an invalid cursor."""
     deadline = time.monotonic() + timeout_seconds
-    query = msgspec.structs.replace(query, exit_codes=criteria.exit_codes, min_start_delay=criteria.min_start_delay)
+    query = msgspec.structs.replace(
+        query,
+        exit_codes=criteria.exit_codes,
+        min_start_delay=criteria.min_start_delay,
+        only_triggered=bool(criteria.triggers) and "schedule" not in criteria.triggers,
+    )
     matches: list[Execution] = []
     while True:
         if criteria.text:

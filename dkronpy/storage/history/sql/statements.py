@@ -52,7 +52,7 @@ class SqlConnection(ABC):
         return text.searchable_part
 
     def unusual_condition(self, query: ExecutionQuery) -> str:
-        """Return the condition that finds the query's exit codes or delays in the index `unusual`, if it has them."""
+        """Return the condition that finds the query's hints in the index `unusual`, if it has them."""
         return ""
 
     @abstractmethod

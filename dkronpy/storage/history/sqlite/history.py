@@ -62,6 +62,8 @@ class SqliteConnection(RowByRowConnection):
             conditions.append(f"{schema.EXIT_CODE_SQL} IN ({', '.join(f'{code:d}' for code in query.exit_codes)})")
         if (delay := query.min_start_delay or 0) >= schema.MIN_INDEXED_DELAY_NS:
             conditions.append(f"{schema.DELAY_SQL} >= {min(delay, MAX_INT64):d}")
+        if query.only_triggered:
+            conditions.append(f"{schema.TRIGGER_SQL} IS NOT NULL")
         if conditions and self._connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'unusual'").fetchone():
             return " AND ".join([schema.IS_UNUSUAL_SQL, *conditions])
         return ""

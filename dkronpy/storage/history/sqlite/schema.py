@@ -65,7 +65,7 @@ TEXT_INDEX_SQL: Final = f"""
 """
 
 
-# ---- The index for searches by exit code or start delay. It leaves out the usual runs, so they cost it no space.
+# ---- The index for searches by exit code, start delay or trigger. It leaves out the usual runs, to save space.
 
 
 def _field_sql(name: str) -> str:
@@ -75,8 +75,10 @@ def _field_sql(name: str) -> str:
 
 EXIT_CODE_SQL: Final = _field_sql("exit_code")
 DELAY_SQL: Final = f"({_field_sql('started')} - coalesce({_field_sql('fire')}, grp))"
+TRIGGER_SQL: Final = f"coalesce({_field_sql('origin.type')}, {_field_sql('trigger')})"
+"""It is NULL for a fire of the schedule, because records omit defaults."""
 MIN_INDEXED_DELAY_NS: Final = 1_000_000_000
-IS_UNUSUAL_SQL: Final = f"({EXIT_CODE_SQL} <> 0 OR {DELAY_SQL} >= {MIN_INDEXED_DELAY_NS})"
+IS_UNUSUAL_SQL: Final = f"({EXIT_CODE_SQL} <> 0 OR {DELAY_SQL} >= {MIN_INDEXED_DELAY_NS} OR {TRIGGER_SQL} NOTNULL)"
 
 
 # ---- The tables of a history in SQLite.
