@@ -932,6 +932,8 @@ paths:
                   description: Without tags, each job runs on any one node.
                 owner: {type: string, maxLength: 1000, nullable: true}
                 prefix: {type: string, maxLength: 1000, nullable: true, description: Goes before the names that the server suggests.}
+                keep_mail: {type: boolean, nullable: true, default: false, description: 'Whether the jobs mail whatever they print, as
+                    cron does.'}
                 names:
                   type: object
                   additionalProperties: {type: string, maxLength: 1000}
@@ -1298,6 +1300,10 @@ paths:
       - {$ref: '#/components/parameters/owner'}
       - {$ref: '#/components/parameters/group'}
       - {$ref: '#/components/parameters/calendar'}
+      - name: channel
+        description: A channel that the job names.
+        in: query
+        schema: {type: string}
       - {$ref: '#/components/parameters/tags'}
       - {$ref: '#/components/parameters/metadata'}
       - name: by
@@ -1506,6 +1512,10 @@ paths:
       - {$ref: '#/components/parameters/owner'}
       - {$ref: '#/components/parameters/group'}
       - {$ref: '#/components/parameters/calendar'}
+      - name: channel
+        description: A channel that the job names.
+        in: query
+        schema: {type: string}
       - {$ref: '#/components/parameters/tags'}
       - {$ref: '#/components/parameters/metadata'}
       - name: by
@@ -8333,7 +8343,7 @@ components:
     CrontabLine:
       type: object
       description: A line of a crontab that is neither a comment nor a variable.
-      required: [number, text, job, description, fires, existing, notes, errors]
+      required: [number, text, job, description, fires, existing, notes, errors, counterpart]
       properties:
         number: {type: integer, description: Counted from 1.}
         text: {type: string}
@@ -8353,6 +8363,8 @@ components:
           type: array
           items: {$ref: '#/components/schemas/FieldError'}
           description: Why the caller can't create the job like this.
+        counterpart: {type: object, nullable: true, description: 'For a job that is created as a shadow, the body of `PUT /v1/jobs/{job}/counterpart`.
+            If the lines name users, add the crontab''s path as `place`. null if the line can''t be compared.'}
     CrontabPreview:
       type: object
       description: What a crontab would become.

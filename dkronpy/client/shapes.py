@@ -426,6 +426,9 @@ class CrontabLine(TypedDict):
     """What works differently here than in cron, and likely mistakes."""
     errors: list[dict[str, str]]
     """Why the caller can't create the job like this."""
+    counterpart: dict[str, Any] | None
+    """For a job that is created as a shadow, the body of `PUT /v1/jobs/{job}/counterpart`. If the lines name users, add
+    the crontab's path as `place`. null if the line can't be compared."""
 
 
 class CrontabPreview(TypedDict):

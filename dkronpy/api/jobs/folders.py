@@ -96,6 +96,8 @@ class JobFilters(msgspec.Struct):
     """A concurrency group of the job."""
     calendar: query.QueryText
     """A calendar that the job names."""
+    channel: query.QueryText
+    """A channel that the job names."""
     tags: query.QueryEntries
     metadata: query.QueryEntries
 
@@ -118,6 +120,8 @@ class JobFilters(msgspec.Struct):
             yield lambda job: self.group in job.concurrency_groups
         if self.calendar:
             yield lambda job: self.calendar in job.calendars
+        if self.channel:
+            yield lambda job: self.channel in job.notify.channels
         if tags := set(self.tags):
             yield lambda job: job.tags.items() >= tags
         if metadata := set(self.metadata):

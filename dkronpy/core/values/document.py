@@ -34,6 +34,7 @@ _MESSAGES: Final = {
     "less_than_equal": "must be at most {le}",
     "string_too_long": "is too long: at most {max_length} characters",
     "string_too_short": "is empty",
+    "too_short": "needs at least {min_length} entry",
     "too_long": "has too many entries: at most {max_length}",
     "enum": "must be one of {expected}",
     "value_error": "{error}",

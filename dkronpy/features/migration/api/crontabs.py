@@ -46,6 +46,9 @@ class CrontabLineSchema(msgspec.Struct, frozen=True):
     """What works differently here than in cron, and likely mistakes."""
     errors: list[FieldErrorSchema]
     """Why the caller can't create the job like this."""
+    counterpart: dict[str, Any] | None = None
+    """For a job that is created as a shadow, the body of `PUT /v1/jobs/{job}/counterpart`. If the lines name users, add
+    the crontab's path as `place`. null if the line can't be compared."""
 
 
 class CrontabPreviewSchema(msgspec.Struct, frozen=True):
@@ -78,6 +81,7 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         timezone: The time zone of lines without `CRON_TZ`. By default, the cluster's.
         tags: Without tags, each job runs on any one node.
         prefix: Goes before the names that the server suggests.
+        keep_mail: Whether the jobs mail whatever they print, as cron does.
         names: Names to use instead, by the number of the line."""
         parse_field("timezone", get_zone, pasted.timezone or "UTC")
         visibility = self._visibility_of(request)
@@ -114,4 +118,5 @@ class CrontabRoutes(ContextResource, tag="jobs"):
             fires=next_fires(self._context.exclusions, job, compile_schedule(job), now, _SHOWN_FIRES),
             notes=[*line.notes, *self._context.provisions.find_missing(job), *mistakes],
             errors=[FieldErrorSchema(*each) for each in errors],
+            counterpart=line.counterpart and line.counterpart.to_document(),
         )

@@ -38,7 +38,7 @@ _UNKNOWN_PAM_CHANGE: Final = ImportChange(
     "the import can't see the crontab's machine, so the job lacks what PAM gave it there (LANG, /etc/environment, "
     "limits.d): import on that machine, or set env, ulimits and nice",
 )
-_KEEP_MAIL_HINT: Final = "To have the output mailed, import with --keep-mail, or set notify.output"
+KEEP_MAIL_HINT: Final = "To have the output mailed, import with --keep-mail, or set notify.output"
 _FALLBACK_DIRECTORIES: Final = "2>/dev/null || cd /var/spool/cron 2>/dev/null || cd /"
 """Without a home, Debian's cron and BusyBox's crond run a command in their own directory, which a node may lack."""
 
@@ -380,8 +380,8 @@ def _set_recipients(draft: ImportedJob, mailto: str, *, keep_mail: bool) -> None
             draft.add_change(ChangeKind.MEANING, f"{text}: add one, or set MAILTO to an address")
     elif address:
         text = f"cron mailed all output to {address}; here they get a mail when the job fails and when it works again"
-        draft.add_change(ChangeKind.MEANING, f"{text}. {_KEEP_MAIL_HINT}")
+        draft.add_change(ChangeKind.MEANING, f"{text}. {KEEP_MAIL_HINT}")
     else:
         text = f"cron mailed the output to {mailto} on its machine; here it is stored"
         note = f"{text}, and the default channels are notified if the job fails"
-        draft.add_change(ChangeKind.LEFT_OUT, f"{note}. {_KEEP_MAIL_HINT}")
+        draft.add_change(ChangeKind.LEFT_OUT, f"{note}. {KEEP_MAIL_HINT}")

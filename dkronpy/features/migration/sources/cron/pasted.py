@@ -12,14 +12,14 @@ from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import CHOICE, MapKey, SpecError, Text, TextMap, Value
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.model.migration import CronKind
+from dkronpy.features.migration.model.migration import Counterpart, CronKind
 from dkronpy.features.migration.sources.cron.files import (
     UNKNOWN_MACHINE,
     describe_other_file,
     find_misread_lines,
     has_user_column,
 )
-from dkronpy.features.migration.sources.cron.importer import NO_USER_CHANGE, Crontab, read_crontabs
+from dkronpy.features.migration.sources.cron.importer import KEEP_MAIL_HINT, NO_USER_CHANGE, Crontab, read_crontabs
 from dkronpy.features.migration.sources.cron.kinds import describe_ambiguous_line, detect_cron_from_text
 from dkronpy.features.migration.sources.cron.lines import parse_entries
 from dkronpy.features.migration.sources.cron.matching import find_earlier_jobs
@@ -54,6 +54,7 @@ class PastedCrontab(Document, frozen=True, gc=False, omit_defaults=True):
     tags: TextMap = {}  # noqa: RUF012
     owner: Text = ""
     prefix: Text = ""
+    keep_mail: bool = False
     names: Annotated[dict[MapKey, Text], Field(max_length=MAX_LINES)] = {}  # noqa: RUF012
 
 
@@ -67,6 +68,7 @@ class PastedLine(NamedTuple):
     notes: list[str]
     problem: str
     existing: str
+    counterpart: Counterpart | None
 
 
 class PastedLines(NamedTuple):
@@ -98,7 +100,8 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
         fix = "paste it in parts, or use dkron import crontab"
         raise SpecError([("text", f"has too many variables for so many lines: {fix}")])
     crontab = Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, cron_hint=cron_hint)
-    jobs = read_crontabs([crontab._replace(problems=find_misread_lines(crontab, UNKNOWN_MACHINE))])
+    misread = find_misread_lines(crontab, UNKNOWN_MACHINE)
+    jobs = read_crontabs([crontab._replace(problems=misread, keep_mail=pasted.keep_mail)])
     options = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
     defaults = {field: value for field, value in options.items() if value}
     documents: list[Json] = [{} if job.problem else {**defaults, **job.document} for job in jobs]
@@ -113,6 +116,8 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
     for index, (entry, job) in enumerate(zip(crontab_entries, jobs, strict=True)):
         # The request has fields for the time zone and the user, so notes about them would be needless.
         notes = [each.text for each in job.changes if each.kind is not ChangeKind.ZONE and each != NO_USER_CHANGE]
+        notes = [note.replace(KEEP_MAIL_HINT, "To have the output mailed, keep cron's mails") for note in notes]
         problem = job.problem.removeprefix(f"{job.location}: ")
-        lines.append(PastedLine(entry.number, entry.line, documents[index], notes, problem, earlier.get(index, "")))
+        existing = earlier.get(index, "")
+        lines.append(PastedLine(entry.number, entry.line, documents[index], notes, problem, existing, job.counterpart))
     return PastedLines(system, cron, "" if known_cron else describe_ambiguous_line(pasted.text), lines)
